@@ -6,11 +6,13 @@ import { relative } from "node:path";
 import { quoteForShell, quotePath, type Target } from "./tool.ts";
 import { findProjectConfig } from "./wrangler-files.ts";
 
-const getBaseName = ({ workerName, env }: Target): string =>
+type Named = Partial<Pick<Target, "workerName" | "env">>;
+
+const getBaseName = ({ workerName, env }: Named): string =>
   (workerName ?? env ?? "worker").replace(/[^\w-]/g, "-");
 
 /** This file keeps every value that was generated for the Worker. It is never uploaded. */
-export const getBackupName = (target: Target): string => `${getBaseName(target)}.secrets`;
+export const getBackupName = (target: Named): string => `${getBaseName(target)}.secrets`;
 
 /** This file has only the secrets that the deployed Worker lacks. */
 export const getUploadName = (target: Target): string => `${getBaseName(target)}.new-secrets.json`;

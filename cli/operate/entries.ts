@@ -20,6 +20,7 @@ import { formatJson } from "../terminal/json.ts";
 import { withProgress } from "../terminal/progress.ts";
 import { fail, parseOptions } from "../terminal/run.ts";
 import { requireArgument } from "./arguments.ts";
+import { backUpDerivedSecret } from "./derived-secret.ts";
 import { describeKeyless, type ExportedEntry, fillKeys, readKeysFile } from "./fill-keys.ts";
 import { formatRows, formatTime, isHash, timeSchema } from "./format.ts";
 import { buildListNotes } from "./list-notes.ts";
@@ -106,13 +107,15 @@ export async function exportEntries(args: string[], usage: string): Promise<void
   const help = `Usage: ${usage} [--rule NAME] [--inactive [--keys FILE]] > FILE
 
 Prints all manual bans, overrides and credits as JSON, for \`import\`. The entries contain their keys only if they were set
-under KEY_DISPLAY = "plain". Other entries can be imported only where KEY_SECRET and the rule's id are the same.
+under KEY_DISPLAY = "plain". Other entries can be imported only by a Worker that has their secret and their rule's id.
+If the Worker derives its secret, the command saves that secret in WORKER.secrets in your home folder. That needs
+ADMIN_TOKEN. The output never contains the secret.
 
 Options:
   --rule NAME       export only the entries of this rule
 ${INACTIVE_HELP}
   --keys FILE       your clients' keys, one on each line, or - for standard input. An inactive entry gets the key that
-                    had its hash under the Worker's KEY_SECRET_PREVIOUS
+                    had its hash under one of the Worker's earlier secrets
 ${formatCommonHelp(READ_TOKENS)}`;
   const { values } = parseOptions({ ...LIST_OPTIONS, keys: { type: "string" } }, help, 0, args);
   if (values.keys !== undefined && !values.inactive) {
@@ -136,6 +139,11 @@ ${formatCommonHelp(READ_TOKENS)}`;
     const entries = Object.values<readonly ExportedEntry[]>(exported).flat();
     await fillKeys(values, entries, keys);
     console.error(describeKeyless(entries));
+  }
+
+  const secretNote = await backUpDerivedSecret(values);
+  if (secretNote !== undefined) {
+    console.error(secretNote);
   }
   process.stdout.write(formatJson(exported));
 }

@@ -103,5 +103,5 @@ export function describeKeyless(entries: readonly ExportedEntry[]): string {
   const summary = `Entries without a key: ${formatNumber(length)} of ${formatNumber(entries.length)}.`;
   return length === 0
     ? summary
-    : `${summary} They cannot be imported. Their keys are not in the file, KEY_SECRET_PREVIOUS is not their secret, or their rule was reset.`;
+    : `${summary} Their keys are not in the file, KEY_SECRET_PREVIOUS is not their secret, or their rule was reset.`;
 }

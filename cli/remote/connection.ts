@@ -108,7 +108,7 @@ function describeFailure({ reason, message }: Failed, url: string): string {
   return `${url}: ${message}${reason === "timeout" ? ". The command may have taken effect" : ""}`;
 }
 
-function readUrl(option: string | undefined): string {
+export function readUrl(option: string | undefined): string {
   const example = "https://example.com/_onecount";
   const text =
     option ?? (process.env.ONECOUNT_URL || fail(`pass --url or set ONECOUNT_URL, for example to ${example}`));

@@ -7,7 +7,7 @@ import { listLimiters } from "../../worker/engine/config/rule-reader.ts";
 import { describeRotation } from "./rotation/secret-rotation.ts";
 
 export async function describeDeployment(env: Env, config: ResolvedConfig): Promise<DeploymentDetails> {
-  const needed = ["KEY_SECRET", ...(env.WARN_URL ? (["WARN_URL", "WARN_SECRET"] as const) : [])] as const;
+  const needed = env.WARN_URL ? (["WARN_URL", "WARN_SECRET"] as const) : [];
   const missingSecrets: string[] = [];
   const problems = new Set(config.problems);
   const results = await Promise.allSettled(needed.map((name) => readSecret(env, name)));
@@ -20,13 +20,16 @@ export async function describeDeployment(env: Env, config: ResolvedConfig): Prom
   }
   const limiters = listLimiters(config.bindings, config.settings);
   const ruleNames = limiters.flatMap(({ rules }) => rules.map(({ name }) => name));
-  const rotation = await describeRotation(env, ruleNames).catch(
-    ({ message }: Error) => void problems.add(message),
-  );
+  const secrets = config.ok ? config.parts.secrets : undefined;
+  if (secrets?.previousProblem !== undefined) {
+    problems.add(secrets.previousProblem);
+  }
+  const rotation = secrets && (await describeRotation(env, secrets, ruleNames));
   return {
     limiters,
     rotation,
     jurisdiction: env.JURISDICTION,
+    hasDerivedSecret: secrets?.isDerived,
     missingSecrets,
     problems: [...problems],
   };

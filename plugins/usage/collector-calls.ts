@@ -21,7 +21,7 @@ export function getCollector({ KEY_OWNER }: CollectorEnv, log: string, id: Colle
     used: (parts) => stub.used(parts, name),
     usage: (query) => stub.usage(query, name),
     storeHeldUsage: (snapshots) => stub.storeHeldUsage(snapshots, name),
-    finalUsage: (key, ends, proposed) => stub.finalUsage(key, ends, proposed, name),
+    finalUsage: (keys, ends, proposed) => stub.finalUsage(keys, ends, proposed, name),
   };
 }
 

@@ -15,18 +15,22 @@ export class FinalUsageTable {
   }
 
   /** Lists a client's results for the ranges that end at one of these times. */
-  list(key: string, ends: readonly number[]): readonly FinalUsage[] {
+  list(keys: readonly string[], ends: readonly number[]): readonly FinalUsage[] {
     const query =
       'SELECT start, "end", allowed, rejected, carried FROM usage_final WHERE key = ? AND "end" = ?';
-    return ends.flatMap(
-      (end) => [...this.#database.exec(query, key, end)] as unknown as readonly FinalUsage[],
+    return keys.flatMap((key) =>
+      ends.flatMap((end) => [...this.#database.exec(query, key, end)] as unknown as readonly FinalUsage[]),
     );
   }
 
-  /** Does nothing if the range already has a result. */
-  add(key: string, { start, end, allowed, rejected, carried }: FinalUsage): void {
-    const query = "INSERT OR IGNORE INTO usage_final VALUES (?, ?, ?, ?, ?, ?)";
-    this.#database.exec(query, key, end, start, allowed, rejected, carried);
+  /** Stores the result under the first key. Does nothing if the range already has a result under any of them. */
+  add(keys: readonly string[], { start, end, allowed, rejected, carried }: FinalUsage): void {
+    if (this.list(keys, [end]).some((result) => result.start === start)) {
+      return;
+    }
+
+    const query = "INSERT INTO usage_final VALUES (?, ?, ?, ?, ?, ?)";
+    this.#database.exec(query, keys[0] as string, end, start, allowed, rejected, carried);
   }
 
   deleteClient(key: string): void {

@@ -9,6 +9,8 @@ export interface UsageQuery {
   readonly by: "hour" | "day" | "month";
   /** Restricts the query to one client. */
   readonly key?: string;
+  /** The keys that this client had under earlier secrets. The reply also has their rows. */
+  readonly otherKeys?: readonly string[];
   /** Without this field, a collector of version 0.10.0 returns only the rows instead of a `UsageReply`. */
   readonly countsPending?: true;
 }
@@ -29,6 +31,8 @@ export interface UsageReply {
   readonly rows: readonly UsageResultRow[] | null;
   /** The number of owners that may hold usage of the range which `rows` lacks. */
   readonly pending: number;
+  /** A collector of version 0.10.0 ignores `otherKeys`, and omits this field. */
+  readonly hasOtherKeys?: true;
   /** Present if `rows` has all clients by day or month. */
   readonly checksums?: HourChecksums;
   /** Present if the collector could not fetch the other collector's parts. From this hour on, `rows` may still grow. */

@@ -154,11 +154,9 @@ async function withCluster(test: (api: Variables) => Promise<void>): Promise<voi
     rules: RULES,
     pops: ["LHR"],
     distance: 0,
-    // Without the previous secret, `POST /v1/previous-hashes` refuses every request.
     vars: {
       COUNT_TOKEN,
       COUNT_TOKEN_RULES: "mail",
-      KEY_SECRET_PREVIOUS: "the secret before a rotation, 0123456789",
     },
     // The API turns an unexpected error into a 503, and logs it.
     onOutput: (line) =>

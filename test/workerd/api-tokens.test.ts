@@ -71,6 +71,7 @@ const TABLE: readonly [route: string, permitted: readonly string[], body?: objec
   ["GET /v1/overrides", [ADMIN, VIEW]],
   ["GET /v1/credits", [ADMIN, VIEW]],
   ["POST /v1/import", [ADMIN], { overrides: [{ ...ann, limit: 1, until: "forever" }] }],
+  ["GET /v1/derived-secret", [ADMIN]],
   ["POST /v1/previous-hashes", [ADMIN, VIEW], { rule: "mail", keys: ["ann"] }],
   ["POST /v1/prune", [ADMIN], { rule: "removed" }],
   ["POST /v1/top-up", [ADMIN], { ...ann, amount: 1 }],

@@ -23,9 +23,9 @@ import type { Scope } from "../../../worker/operations/call.ts";
 import { Counter, lookUp } from "../../../worker/operations/counter.ts";
 import { requireUsage } from "../../../worker/operations/reservation-usage.ts";
 import type { WorkerRules } from "../../../worker/setup/worker-rules.ts";
-import { findUsageKey, loadHashKey } from "../../usage/previous-secret.ts";
+import { listEarlierSecrets, listUsageKeys } from "../../usage/earlier-secrets.ts";
 import { eraseClients, type ForgetResult } from "../forget/forget.ts";
-import { addPreviousKeys, eraseInactiveEntries } from "../forget/forget-earlier.ts";
+import { addEarlierKeys, eraseInactiveEntries } from "../forget/forget-earlier.ts";
 import { eraseBanReasons } from "../forget/forget-reasons.ts";
 import { findUnreached, type UnreachedRule } from "../forget/unreached.ts";
 import type { ListsApi } from "../lists/lists-api.ts";
@@ -174,7 +174,7 @@ export class ClientSearch {
       const keys = texts.flatMap((candidate) => lookUp(handle, candidate)?.named ?? []);
       const usage = (rule.usage === true ? texts : []).flatMap((candidate) => {
         requireUsage(handle);
-        return findUsageKey(handle, candidate) ?? [];
+        return listUsageKeys(handle, candidate);
       });
       return {
         rule,
@@ -193,29 +193,28 @@ export class ClientSearch {
       }
       client.keys = [...new Map(client.keys.map((key) => [key.hash, key])).values()];
     }
-    const previous = await loadHashKey(this.#env, "KEY_SECRET_PREVIOUS");
+    const [first] = handles as [RuleHandle];
+    const earlier = listEarlierSecrets(first);
     let windowCalls = 0;
     const targets = clients.filter(({ rule: { sharesId, baseRuleName }, keys, usage }) => {
       if (sharesId === true || baseRuleName === undefined) {
         return sharesId !== true;
       }
-      // Each key has an owner under both secrets. The rule has an auditor, and four collectors if it records usage.
-      windowCalls += keys.length * (previous === undefined ? 1 : 2) + (usage.length > 0 ? 5 : 1);
+      // Each key has an owner under each secret. The rule has an auditor, and four collectors if it records usage.
+      windowCalls += keys.length * (1 + earlier.length) + (usage.length > 0 ? 5 : 1);
       if (windowCalls > WINDOW_CALLS_MAX) {
         omitted.add(baseRuleName);
       }
       return windowCalls <= WINDOW_CALLS_MAX;
     });
     const inactive = await eraseInactiveEntries(
-      this.#env,
+      [first.limiter.secrets.keys, ...earlier],
       this.#lists,
       targets.flatMap(({ resolved }) => resolved),
     );
     const erased = await eraseClients(
       this.#env,
-      targets.map((target) =>
-        previous === undefined ? target : addPreviousKeys(target, target.resolved, previous),
-      ),
+      targets.map((target) => addEarlierKeys(target, target.resolved, earlier)),
       inactive.map(({ key }) => key),
     );
     await eraseBanReasons(this.#scope, text);

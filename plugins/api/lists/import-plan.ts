@@ -2,11 +2,11 @@
 
 import { FOREVER, isForever } from "../../../shared/forever.ts";
 import type { CommandAction } from "../../../shared/protocol/commands.ts";
-import type { ImportRequest, ListName } from "../../../shared/protocol/list-entries.ts";
+import type { ImportRequest, ListName, Stamp } from "../../../shared/protocol/list-entries.ts";
 import { isNetworkHash, type NetworkCommand } from "../../../shared/protocol/network-bans.ts";
 import { quote } from "../../../shared/quote.ts";
 import { isWithinClient, parseNetwork } from "../../../shared/rules/lists/network.ts";
-import { isHashedSiteVersion, WHOLE_SITE } from "../../../shared/rules/lists/site-bans.ts";
+import { isHashedSiteVersion, SITE_VERSION, WHOLE_SITE } from "../../../shared/rules/lists/site-bans.ts";
 import { CLOCK_SKEW_MAX, type EpochMs, epochMs } from "../../../shared/time.ts";
 import { BadRequest } from "../../../worker/engine/errors.ts";
 import type { RuleHandle } from "../../../worker/engine/rule-handle.ts";
@@ -33,6 +33,7 @@ import { Counter, lookUp } from "../../../worker/operations/counter.ts";
 import { BLOCK_SECONDS_MAX, OVERRIDE_SECONDS_MAX } from "../../../worker/operations/request-bounds.ts";
 import { parseInput } from "../../../worker/remote/limit-request.ts";
 import { parseDate } from "../../common/dates.ts";
+import { listEarlierSecrets } from "../../usage/earlier-secrets.ts";
 import type { Target } from "./credit-import.ts";
 import type { BalanceJob, Importer, Job, NetworkJob, Position } from "./import-jobs.ts";
 import { type Entry, findTargets } from "./import-targets.ts";
@@ -42,7 +43,7 @@ import {
   IMPORT_ENTRIES_MAX,
   overrideEntrySchema,
 } from "./list-schemas.ts";
-import { isHashedWith, listPreviousHashes } from "./previous-hashes.ts";
+import { isEarlierHashId, isHashedWith, listPreviousHashes } from "./previous-hashes.ts";
 
 /** The year 2001. A smaller number is a time in seconds, or a duration. */
 const UNIX_MS_MIN = 1e12;
@@ -68,6 +69,10 @@ export const EXPECTED: Readonly<Record<string, string>> = {
   at: "Unix time in milliseconds",
 };
 
+/** An entry with a key is hashed again. Any other keeps its hash, and so the secret of that hash. */
+const getHashId = ({ key, network, hashId }: Omit<Entry, "until">, created: Stamp): string =>
+  (!key && !network && hashId) || created.hashId;
+
 /** Returns no job for an entry that has ended. */
 export function planEntry(
   importer: Importer,
@@ -88,7 +93,7 @@ export function planEntry(
     }
     const author = entry.who ?? (entry.by ? undefined : who);
     const created = handle.createStamp(entry.by ?? importer.by, author, entry.reason ?? undefined);
-    const stamp = { ...created, at: entry.at ?? created.at };
+    const stamp = { ...created, at: entry.at ?? created.at, hashId: getHashId(entry, created) };
     const action: CommandAction =
       entry.limit === undefined
         ? { kind: "block", until, keepsLonger: true, stamp }
@@ -161,18 +166,17 @@ function planSiteBan(
   const target = resolveSiteTarget(importer, key, order);
   // An address is hashed again, so only a key that is a hash depends on the secret.
   const isHash = isHashedSiteVersion(target.ruleVersion) && parseAddress(key) === undefined;
-  if (isHash && entry.hashId && entry.hashId !== handle.limiter.siteBans.hashId) {
-    throw new BadRequest("the entry's address was hashed with another KEY_SECRET");
+  const current = handle.limiter.siteBans.hashId;
+  const hashId = (isHash && entry.hashId) || current;
+  if (hashId !== current && !isEarlierHashId(handle, SITE_VERSION, hashId)) {
+    throw new BadRequest(
+      "the entry's address was hashed with another secret. Set KEY_SECRET_PREVIOUS to the secret of the exported Worker",
+    );
   }
-  return toSiteCommand(importer, target, createAction(handle));
+  return toSiteCommand(importer, target, createAction(handle), hashId);
 }
 
-/** @param previousSecret the hash key of KEY_SECRET_PREVIOUS, if that is set */
-export function planBalance(
-  importer: Importer,
-  item: unknown,
-  previousSecret: Uint32Array | undefined,
-): Omit<BalanceJob, "position"> {
+export function planBalance(importer: Importer, item: unknown): Omit<BalanceJob, "position"> {
   const entry = parseInput(creditEntrySchema, item, EXPECTED);
   const found = findTargets(importer, entry, true);
   for (const [{ rule }] of found) {
@@ -180,7 +184,8 @@ export function planBalance(
   }
   const [handle] = found[0] as (typeof found)[number];
   const { rule } = handle;
-  const stamp = { ...handle.createStamp(entry.by ?? importer.by, entry.who ?? undefined), at: entry.at };
+  const created = handle.createStamp(entry.by ?? importer.by, entry.who ?? undefined);
+  const stamp = { ...created, at: entry.at, hashId: getHashId(entry, created) };
   const isActive = entry.hash && entry.hashId === stamp.hashId;
   const [first, ...others] = found
     .filter(([counter, { hash }]) => counter === handle && (!isActive || hash === entry.hash))
@@ -191,8 +196,8 @@ export function planBalance(
   if (first === undefined) {
     throw new BadRequest('"key" and "hash" name different clients; remove the one that is wrong');
   }
-  if (previousSecret !== undefined) {
-    assertPreviousKey(importer, entry, previousSecret);
+  for (const secret of listEarlierSecrets(handle)) {
+    assertPreviousKey(importer, entry, secret);
   }
   const client = { rule: entry.rule, key: entry.key ?? "" };
   return { ...entry, hash: entry.hash ?? undefined, targets: [first, ...others], client };
@@ -204,14 +209,17 @@ function assertPreviousKey(
   { rule, key, hash, hashId }: Omit<Entry, "until">,
   secret: Uint32Array,
 ): void {
-  if (!key || !hash || !hashId || !isHashedWith(rules, secret, rule, hashId)) {
+  if (!key || !hash || !hashId) {
+    return;
+  }
+  if (!rules.listCounters(rule).some((counter) => isHashedWith(secret, counter.rule.version, hashId))) {
     return;
   }
   if (listPreviousHashes(rules, secret, rule, [key]).some((previous) => previous.hash === hash)) {
     return;
   }
   throw new BadRequest(
-    '"key" did not have this "hash" under KEY_SECRET_PREVIOUS, so the credits belong to another client',
+    '"key" did not have this "hash" under the earlier secret, so the credits belong to another client',
   );
 }
 

@@ -13,13 +13,15 @@ import { Counter, lookUp } from "../../../worker/operations/counter.ts";
 import { createKeyError } from "../../../worker/operations/keys/candidates.ts";
 import type { Importer } from "./import-jobs.ts";
 import type { blockEntrySchema } from "./list-schemas.ts";
+import { isEarlierHashId } from "./previous-hashes.ts";
 
 export type Entry = v.InferOutput<typeof blockEntrySchema> & { readonly limit?: number };
 
 /**
  * Returns the counters that an entry applies to, and its key under each. An entry from this deployment names
  * one counter in `hashId`. Any other entry applies to all counters of its rule, like a ban from
- * `POST /v1/block`.
+ * `POST /v1/block`. An entry without a key can only be stored under its own hash. If that belongs to an earlier
+ * secret, the entry waits there for its client.
  */
 export function findTargets(
   { rules }: Importer,
@@ -56,13 +58,15 @@ export function findTargets(
   if (!hash || !hashId) {
     throw new BadRequest('expected "key", or the "hash" and "hashId" of an exported entry');
   }
-  if (named === undefined) {
+
+  const counter = named ?? counters.find((each) => isEarlierHashId(each, each.rule.version, hashId));
+  if (counter === undefined) {
     throw new BadRequest(
-      `the entry has no "key", and its hash was computed with another KEY_SECRET or another id of the rule ${quote(entry.rule)}. After a change of KEY_SECRET, export --inactive --keys FILE fills in the keys`,
+      `the entry has no "key", and its hash was computed with another secret or another id of the rule ${quote(entry.rule)}. Set KEY_SECRET_PREVIOUS to the secret of the exported Worker, or fill in the key`,
     );
   }
-  const shown = label ? named.limiter.keyLabels.formatLabel(label, named.rule) : undefined;
-  return [[named, { ...parseKeyHash(hash), label: shown, change: named.change }]];
+  const shown = label ? counter.limiter.keyLabels.formatLabel(label, counter.rule) : undefined;
+  return [[counter, { ...parseKeyHash(hash), label: shown, change: counter.change }]];
 }
 
 /** Text that was copied from a web page or a spreadsheet often has these characters. */

@@ -1,5 +1,5 @@
 /**
- * Computes the hashes that keys had under KEY_SECRET_PREVIOUS. After a rotation, they show which key belongs to which
+ * Computes the hashes that keys had under an earlier secret. After a rotation, they show which key belongs to which
  * inactive entry.
  */
 import { KeyHasher } from "../../../shared/keys/key.ts";
@@ -17,6 +17,7 @@ import { parseAddress } from "../../../worker/operations/bans/site-commands.ts";
 import { lookUp } from "../../../worker/operations/counter.ts";
 import { KEY_TEXT_MAX } from "../../../worker/operations/request-bounds.ts";
 import type { RuleLookup } from "../../../worker/operations/rule-names.ts";
+import { listEarlierSecrets } from "../../usage/earlier-secrets.ts";
 import { listCandidateKeys } from "../clients/candidate-keys.ts";
 
 /** Returns no hashes for a rule that no longer exists. */
@@ -37,11 +38,12 @@ export function listPreviousHashes(
   return [...new Map(hashes.map((item) => [item.hash, item])).values()];
 }
 
-/** True if an entry was hashed with this secret, under the current id of its rule. */
-export const isHashedWith = (rules: RuleLookup, secret: Uint32Array, name: string, hashId: string): boolean =>
-  rules
-    .listCounters(name)
-    .some(({ rule }) => new KeyHasher(secret, rule.version).hash("").slice(16) === hashId);
+/** True if an entry was hashed with this secret and this rule id. */
+export const isHashedWith = (secret: Uint32Array, version: string, hashId: string): boolean =>
+  new KeyHasher(secret, version).hash("").slice(16) === hashId;
+
+export const isEarlierHashId = (handle: RuleHandle, version: string, hashId: string): boolean =>
+  listEarlierSecrets(handle).some((secret) => isHashedWith(secret, version, hashId));
 
 function hashKeys(handle: RuleHandle, secret: Uint32Array, keys: readonly string[]): readonly PreviousHash[] {
   const hasher = new KeyHasher(secret, handle.rule.version);

@@ -11,7 +11,7 @@ import { getSecretId } from "../../../shared/keys/key.ts";
 import { REGIONS } from "../../../shared/places/region.ts";
 import { COMMAND_TIMEOUT } from "../../../shared/protocol/commands.ts";
 import type { SecretRotation } from "../../../shared/rules/ids/counter-identity.ts";
-import { loadHashKey } from "../../usage/previous-secret.ts";
+import type { DerivedSecrets } from "../../../worker/engine/config/secret.ts";
 
 /**
  * Returns the latest rotation, or `undefined` if the hubs have seen only the current secret. A hub that is
@@ -19,10 +19,10 @@ import { loadHashKey } from "../../usage/previous-secret.ts";
  */
 export async function describeRotation(
   env: Env,
+  { keys, earlier }: DerivedSecrets,
   ruleNames: readonly string[],
 ): Promise<SecretRotation | undefined> {
-  const id = getSecretId((await loadHashKey(env, "KEY_SECRET")) as Uint32Array);
-  const previous = await loadHashKey(env, "KEY_SECRET_PREVIOUS");
+  const id = getSecretId(keys);
   const replies = await Promise.all(
     REGIONS.map((region) => {
       const call = async () => getHub(env, region).keySecrets();
@@ -41,9 +41,9 @@ export async function describeRotation(
   if (previousId === undefined) {
     return undefined;
   }
-  const isCorrect = previous !== undefined && getSecretId(previous) === previousId;
+  const isCorrect = earlier.some((secret) => getSecretId(secret.keys) === previousId);
   return {
     at: current[0]?.since ?? Date.now(),
-    previous: isCorrect ? "correct" : previous === undefined ? "missing" : "wrong",
+    previous: isCorrect ? "correct" : env.KEY_SECRET_PREVIOUS ? "wrong" : "missing",
   };
 }

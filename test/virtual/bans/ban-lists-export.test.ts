@@ -41,7 +41,7 @@ describe.each([
     expect(await (await startConnectedIsolate()).countAllowed("api", "203.0.113.9", 4)).toBe(2);
 
     await deployEmpty({ env: { KEY_SECRET: "another-secret" } });
-    const message = expect.stringContaining("another KEY_SECRET");
+    const message = expect.stringContaining("another secret");
     const failed = (key === null ? [0, 1] : [1]).map((index) => ({ index, message }));
     expect(await client.importEntries({ overrides })).toMatchObject({ failed });
     const isolate = await startConnectedIsolate();

@@ -225,7 +225,7 @@ describe("an import", () => {
       fail(5, /^until: expected "forever", Unix time in milliseconds/),
       fail(6, /^key: the rule "api" expects an IP address/),
       fail(7, /^expected "key", or the "hash" and "hashId"/),
-      fail(8, /another KEY_SECRET or another id of the rule/),
+      fail(8, /another secret or another id of the rule/),
       fail(9, /^unexpected field "limit"/),
       fail(10, /^expected an object/),
       fail(2, /^limit: expected an integer/, "overrides"),

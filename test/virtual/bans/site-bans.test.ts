@@ -170,7 +170,7 @@ it("is exported and imported, and a hashed address ends with its secret", async 
   expect(await list("blocks", "")).toMatchObject([{ network: "198.51.101.0/24" }]);
   expect(await list("blocks", "inactive=true")).toMatchObject([{ key: expect.stringMatching(/^hash=/) }]);
   expect((await http("import", { blocks })).failed).toMatchObject([
-    { message: expect.stringContaining("another KEY_SECRET") },
+    { message: expect.stringContaining("another secret") },
   ]);
 });
 

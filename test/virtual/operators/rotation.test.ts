@@ -85,15 +85,12 @@ it("says how many entries are left without a key, and gives none to a mistyped k
   await run("top-up jobs bob 300 --carry-over");
   await run("ban --all-rules 203.0.113.66 --for 7d");
   await rotate();
-  const { stdout, stderr } = await cli("export", "--inactive");
-  expect(stderr).toBe("");
-  expect((await cli("import", writeInput(stdout))).stdout).toMatch(/--keys FILE.*0 imported/s);
 
   const exported = await exportWithKeys(["ann", "bbo", "203.0.113.67"]);
   expect(exported.stderr).toMatch(/^Entries without a key: 2 of 3\./);
   expect(await cli("import", writeInput(exported.stdout))).toMatchObject({
-    code: 1,
-    stdout: expect.stringMatching(/1 imported.* 2 failed/),
+    code: 0,
+    stdout: expect.stringMatching(/2 imported.* 1 skipped/),
   });
   expect((await checkStrictly()).stdout).toContain("1 client with 300 credits");
 
@@ -106,14 +103,10 @@ it("says how many entries are left without a key, and gives none to a mistyped k
   expect(await code("peek", "jobs", "bob")).toMatchObject({ credits: 300 });
 });
 
-it("fills in no key under a wrong previous secret, and fails without one", async () => {
+it("fills in no key under a missing or wrong previous secret", async () => {
   await run("ban jobs ann --for 7d");
   await rotate({});
-  expect(await exportWithKeys(["ann"])).toMatchObject({
-    code: 1,
-    stdout: "",
-    stderr: expect.stringContaining("the Worker has no KEY_SECRET_PREVIOUS"),
-  });
+  expect((await exportWithKeys(["ann"])).stderr).toContain("1 of 1.");
 
   await rotate({ KEY_SECRET_PREVIOUS: "another secret of this test" });
   expect((await exportWithKeys(["ann"])).stderr).toMatch(/1 of 1\..*KEY_SECRET_PREVIOUS is not their secret/);

@@ -176,13 +176,14 @@ async function resolveClientHash(scope: Scope, key: string): Promise<string> {
   return formatHashedKey(counter.rule, hash);
 }
 
+/** @param hashId identifies the secret with which the address was hashed */
 export function toSiteCommand(
   scope: Pick<Scope, "rules">,
   { ruleVersion, hash, network }: SiteTarget,
   action: CommandAction,
+  hashId: string = getHandle(scope).limiter.siteBans.hashId,
 ): NetworkCommand {
   const handle = getHandle(scope);
-  const { hashId } = handle.limiter.siteBans;
   const stamped =
     action.kind === "block" && action.stamp ? { ...action, stamp: { ...action.stamp, hashId } } : action;
   return { ...toNetworkCommand({ handle, rule: getSiteRule(), hash, network }, stamped), ruleVersion };

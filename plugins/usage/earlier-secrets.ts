@@ -1,0 +1,110 @@
+/**
+ * Joins a client's usage from before and after a change of the secret. Collectors store usage under a hash
+ * of the key, so each secret gives the client another hash. The earlier hashes are computed from the key.
+ * That key comes from the caller, or from a record's label under `KEY_DISPLAY = "plain"`.
+ */
+
+import { getTagDigits } from "../../shared/keys/key.ts";
+import type { UsageQuery, UsageReply, UsageResultRow } from "../../shared/protocol/usage-query.ts";
+import { resolveLookupKey, resolveSuppliedKey } from "../../shared/rules/keys/supplied-key.ts";
+import { Unavailable } from "../../worker/engine/errors.ts";
+import type { UsageRecorder } from "../../worker/engine/hooks/plugin-hooks.ts";
+import type { RuleHandle } from "../../worker/engine/rule-handle.ts";
+import { createUsageHasher } from "./hasher.ts";
+
+/**
+ * Returns the hash keys of the earlier secrets. Throws `Unavailable` if KEY_SECRET_PREVIOUS could not be read,
+ * because a report or an erasure would silently miss a part.
+ */
+export function listEarlierSecrets({ limiter }: RuleHandle): readonly Uint32Array[] {
+  const { earlier, previousProblem } = limiter.secrets;
+  if (previousProblem !== undefined) {
+    throw new Unavailable(previousProblem);
+  }
+  return earlier.map(({ keys }) => keys);
+}
+
+/**
+ * Lists the keys under which collectors may store a client's usage. The current one comes first. An empty text has none.
+ * The rule must record usage, and its limiter must have the plug-in.
+ * @param text the client, in the form of `resolveLookupKey` or `resolveSuppliedKey`
+ */
+export function listUsageKeys(handle: RuleHandle, text: string): readonly string[] {
+  const { limiter, index, extractor, rule } = handle;
+  const found = resolveLookupKey(extractor, text) ?? resolveSuppliedKey(extractor, text);
+  if (found === undefined) {
+    return [];
+  }
+  return [
+    (limiter.plugins.usage as UsageRecorder).getUsageKey(index, found.key),
+    ...listEarlierSecrets(handle).map((secret) =>
+      getTagDigits(createUsageHasher(secret, rule).hash(found.key)),
+    ),
+  ];
+}
+
+type Rows = readonly UsageResultRow[] | null;
+
+/** Queries one collector. The result is `null` if it has too many rows. */
+export type UsageReader = (
+  query: UsageQuery,
+  ask: (query: UsageQuery) => Promise<UsageReply>,
+) => Promise<Rows>;
+
+export const readUnjoined: UsageReader = async (query, ask) => (await ask(query)).rows;
+
+/**
+ * Returns a reader whose rows have each client under its current hash only.
+ * The rule must record usage.
+ * @param key the client that the queries select, in the form of `resolveLookupKey` or `resolveSuppliedKey`
+ */
+export function createUsageReader(handle: RuleHandle, key?: string): UsageReader {
+  if (listEarlierSecrets(handle).length === 0) {
+    return readUnjoined;
+  }
+
+  /** The current hash of each client by its earlier ones. */
+  const currentHashes = new Map<string, string>();
+  const addKey = (text: string): readonly string[] => {
+    const [current, ...earlier] = listUsageKeys(handle, text);
+    for (const hash of earlier) {
+      currentHashes.set(hash, current as string);
+    }
+    return earlier;
+  };
+  const otherKeys = key === undefined ? [] : addKey(key);
+  const seenLabels = new Set<string>();
+
+  return async (query, ask) => {
+    const reply = await ask({ ...query, otherKeys });
+    const missed = reply.hasOtherKeys ? [] : otherKeys;
+    const replies = [reply, ...(await Promise.all(missed.map((other) => ask({ ...query, key: other }))))];
+    if (replies.some(({ rows }) => rows === null)) {
+      return null;
+    }
+
+    const rows = replies.flatMap((each) => each.rows ?? []);
+    // A masked or shortened label has another hash than its record, so it joins nothing.
+    for (const [, , , , label] of rows) {
+      if (label !== null && !seenLabels.has(label)) {
+        seenLabels.add(label);
+        addKey(label);
+      }
+    }
+    return joinRows(rows, currentHashes);
+  };
+}
+
+function joinRows(
+  rows: readonly UsageResultRow[],
+  currentHashes: ReadonlyMap<string, string>,
+): readonly UsageResultRow[] {
+  const joined = new Map<string, UsageResultRow>();
+  for (const [stored, at, admitted, denied, label] of rows) {
+    const hash = currentHashes.get(stored) ?? stored;
+    const name = `${at} ${hash}`;
+    const [, , otherAdmitted = 0, otherDenied = 0, otherLabel = null] = joined.get(name) ?? [];
+    joined.set(name, [hash, at, admitted + otherAdmitted, denied + otherDenied, label ?? otherLabel]);
+  }
+  return [...joined.values()].sort(([, at], [, otherAt]) => at - otherAt);
+}
