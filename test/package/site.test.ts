@@ -77,6 +77,15 @@ describe("in workerd", () => {
     expect(countEngines(await bundle(ROUTE, options))).toBe(1);
   });
 
+  it("a main module that vinext bundles has the engine, and is limited", async () => {
+    const main = `${MODULE} export { KeyOwner } from "onecount/core";
+      export default limiter.protect(() => new Response(), "api");`;
+    const conditions = ["react-server", "module", "node", "production", "workerd", "worker"];
+    const code = await bundle(main, { ...WRANGLER, conditions });
+    expect(countEngines(code)).toBe(1);
+    expect(await getStatuses(3, await start(code))).toEqual([200, 200, 429]);
+  });
+
   it.each([
     ["protect", 'export default limiter.protect(() => new Response(), "api").fetch;', [200, 200, 429]],
     [
