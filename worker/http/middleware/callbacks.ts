@@ -63,31 +63,62 @@ export interface CallbackCost {
 interface Expected<T> {
   /** Describes them for the log. */
   readonly text: string;
+  /** Converts other forms of them, such as those that database drivers return. */
+  convert?(value: unknown): unknown;
   isValid(value: unknown): value is T;
 }
 
-const SKIP: Expected<boolean> = { text: "a boolean", isValid: (value) => typeof value === "boolean" };
+/**
+ * Converts a `bigint` or a numeric string to a number. Database drivers return both. A client can also send `"1000"`
+ * where the application expects a number, and most handlers treat the two alike.
+ */
+function toNumber(value: unknown): unknown {
+  const isNumeric = typeof value === "string" && Number(value) >= 0 && value.trim() !== "";
+  return isNumeric || typeof value === "bigint" ? Number(value) : value;
+}
+
+const integerToText = (value: unknown): unknown =>
+  typeof value === "bigint" || Number.isInteger(value) ? String(value) : value;
+
+/** SQLite and MySQL store a boolean as 1 or 0. Text is not converted, because it may be a header that a client has sent. */
+function toBoolean(value: unknown): unknown {
+  const number = typeof value === "bigint" ? Number(value) : value;
+  return number === 0 || number === 1 ? number === 1 : value;
+}
+
+const SKIP: Expected<boolean> = {
+  text: "a boolean",
+  convert: toBoolean,
+  isValid: (value) => typeof value === "boolean",
+};
 
 type KeyResult = CustomKey | number | null;
 
 const KEY: Expected<KeyResult> = {
   text: "a string, a number, REFUSE or undefined",
+  convert: integerToText,
   isValid: (value): value is KeyResult =>
     value === null || typeof value === "string" || Number.isFinite(value) || value === REFUSE,
 };
 
 const PLAN: Expected<string | null> = {
   text: "a string or undefined",
+  convert: integerToText,
   isValid: (value) => value === null || typeof value === "string",
 };
 
 const LIMIT: Expected<number | null> = {
   text: "a number or undefined",
+  convert: toNumber,
   isValid: (value) => value === null || typeof value === "number",
 };
 
 /** `#checkAnchor` validates it. */
-const ANCHOR: Expected<unknown> = { text: "an anchor", isValid: (_value): _value is unknown => true };
+const ANCHOR: Expected<unknown> = {
+  text: "an anchor",
+  convert: toNumber,
+  isValid: (_value): _value is unknown => true,
+};
 
 /** A fraction is rounded up later. A cost that is too large to count is valid, so that its request is rejected. */
 const COST: Expected<number | undefined> = {
@@ -98,6 +129,7 @@ const COST: Expected<number | undefined> = {
 
 const COST_AFTER: Expected<number | undefined> = {
   text: "a number of at least 0, or undefined",
+  convert: toNumber,
   isValid: (value): value is number | undefined =>
     value === undefined || (Number.isFinite(value) && (value as number) >= 0),
 };
@@ -167,7 +199,7 @@ export class RequestCallbacks {
     const body = new ResponseBodyCapture();
     const results = rules.map((rule) =>
       this.#invoke("costAfter", COST_AFTER, () =>
-        parseCost(this.#find(rule, "costAfter")?.(response, this.#context, this.#buildInfo(rule, body.body))),
+        this.#find(rule, "costAfter")?.(response, this.#context, this.#buildInfo(rule, body.body)),
       ),
     );
     const rawValue = andThen(
@@ -258,7 +290,8 @@ export class RequestCallbacks {
     let mayUseRuleCost = false;
     const invoke = (body: SmallBody): number | undefined | Promise<number | undefined> =>
       this.#invokeWithTimeout("cost", COST, () =>
-        andThen(parseCost(cost(this.#context, this.#buildInfo(rule, body))), (value) => {
+        andThen(normalizeThenable<unknown>(cost(this.#context, this.#buildInfo(rule, body))), (returned) => {
+          const value = toNumber(returned);
           // The function has worked. It has no price for the request, or one below the rule's cost.
           mayUseRuleCost = (value ?? 0) === 0;
           return value ?? undefined;
@@ -424,18 +457,10 @@ export class RequestCallbacks {
     );
   }
 
-  #validate<T>(name: CallbackName, expected: Expected<T>, value: unknown): T | undefined {
+  #validate<T>(name: CallbackName, expected: Expected<T>, returned: unknown): T | undefined {
+    const value = expected.convert ? expected.convert(returned) : returned;
     return expected.isValid(value)
       ? value
-      : this.#faults.report(name, `returned ${quote(value)}, not ${expected.text}`);
+      : this.#faults.report(name, `returned ${quote(returned)}, not ${expected.text}`);
   }
 }
-
-/**
- * Converts a numeric string to a number. A client can send `"1000"` where the application expects a number, and most
- * handlers treat the two alike.
- */
-const parseCost = (result: unknown): unknown =>
-  andThen(normalizeThenable(result), (value) =>
-    typeof value === "string" && Number(value) >= 0 && value.trim() !== "" ? Number(value) : value,
-  );

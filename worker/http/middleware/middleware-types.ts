@@ -59,7 +59,7 @@ export interface RuleCallbacks<
     | ((
         context: Context,
         info: CallbackInfo<Name, Env>,
-      ) => MaybePromise<string | number | typeof REFUSE | null | undefined>)
+      ) => MaybePromise<string | number | bigint | typeof REFUSE | null | undefined>)
     | undefined;
   /**
    * Returns the name of one of the rule's `limits`. Any other plan gets the rule's own limit.
@@ -80,7 +80,7 @@ export interface RuleCallbacks<
     | ((
         context: Context,
         info: CallbackInfo<Name, Env>,
-      ) => MaybePromise<Date | number | string | null | undefined>)
+      ) => MaybePromise<Date | number | bigint | string | null | undefined>)
     | undefined;
   /**
    * Returns this request's limit, which takes precedence over the plan's. With `undefined` or `null` the limit of
@@ -91,7 +91,10 @@ export interface RuleCallbacks<
    * app.use(rateLimit(limiter, "api", { limit: (c) => c.get("team").quota }));
    */
   readonly limit?:
-    | ((context: Context, info: CallbackInfo<Name, Env>) => MaybePromise<number | null | undefined>)
+    | ((
+        context: Context,
+        info: CallbackInfo<Name, Env>,
+      ) => MaybePromise<number | bigint | `${number}` | null | undefined>)
     | undefined;
   /**
    * Returns the request's cost, which must be above 0 and is rounded up. With `costAfter`, this much is reserved
@@ -100,7 +103,9 @@ export interface RuleCallbacks<
    * @example
    * app.use(rateLimit(limiter, "api", { cost: (c) => (c.req.method === "POST" ? 5 : 1) }));
    */
-  readonly cost?: ((context: Context, info: CallbackInfo<Name, Env>) => MaybePromise<number>) | undefined;
+  readonly cost?:
+    | ((context: Context, info: CallbackInfo<Name, Env>) => MaybePromise<number | bigint | `${number}`>)
+    | undefined;
   /**
    * Returns the final cost once the handler has responded, or `undefined` if it is unknown. The reserved cost is then
    * kept, except that a complete response with a status of 400 or above is free. The cost can
@@ -117,7 +122,7 @@ export interface RuleCallbacks<
         response: Response,
         context: Context,
         info: CallbackInfo<Name, Env>,
-      ) => MaybePromise<number | undefined>)
+      ) => MaybePromise<number | bigint | `${number}` | undefined>)
     | undefined;
   /**
    * Return true if the rule does not apply to this request. The other rules still apply.
