@@ -5,10 +5,7 @@ export interface LimitRequest {
   readonly rule: string;
   /** Identifies the client to count, for example by IP address or user ID. */
   readonly key: string;
-  /**
-   * How many requests this one counts as. Defaults to 1. A fraction is rounded up. With a negative cost,
-   * `limit` refunds that much of the earlier usage.
-   */
+  /** How many requests this one counts as. Defaults to 1. A fraction is rounded up. A negative cost is an error. */
   readonly cost?: number | undefined;
   /** The plan to use, for a rule with plans. */
   readonly plan?: string | undefined;

@@ -72,8 +72,7 @@ export class CallShapeReader {
   /** Returns the shape of a request to the service binding, such as `{ rule, key }`. Its key is never a `Request`. */
   readBindingRequest(name: string, request: NodePath): CallShape | undefined {
     const has = this.#readOptions(request);
-    const isRefund = Number(this.#readCost(request)) < 0;
-    if (!["limit", "peek", "acquire"].includes(name) || isRefund) {
+    if (!["limit", "peek", "acquire"].includes(name)) {
       return undefined;
     }
     const key = this.#readKey(ifConstant(() => this.#reader.getProperty(request, "key")));
@@ -113,12 +112,8 @@ export class CallShapeReader {
 
   /** True if the options have a cost of 0, with which `limit` works like `peek`. */
   #isFree(options: NodePath | undefined): boolean {
-    return this.#readCost(options) === 0;
-  }
-
-  #readCost(options: NodePath | undefined): unknown {
     const cost = options && ifConstant(() => this.#reader.getProperty(options, "cost"));
-    return cost && ifConstant(() => this.#reader.evaluate(cost));
+    return cost !== undefined && ifConstant(() => this.#reader.evaluate(cost)) === 0;
   }
 
   #readKey(expression: NodePath | undefined): KeyForm {

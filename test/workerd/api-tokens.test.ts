@@ -196,7 +196,8 @@ describe("COUNT_TOKEN", () => {
     const worker = await createWorker();
     await limit(worker, { ...ann, cost: 5 });
     const refund = { ...ann, cost: -5 };
-    expect(await limit(worker, refund)).toBe(FORBIDDEN);
+    expect(await getOutcome(worker, COUNT, "POST /v1/refund", { ...ann, cost: 5 })).toBe(FORBIDDEN);
+    expect(await limit(worker, refund)).toBe("400 bad-request");
     expect(await limit(worker, { all: [refund] })).toBe("400 bad-request");
     await limit(worker, { requests: [refund] });
     expect(await getCount(worker, ann)).toBe(5);

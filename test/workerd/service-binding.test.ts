@@ -47,7 +47,6 @@ describe.each([false, true])("the fields limit and ip, with exact: %s", (exact) 
     expect(await limiter.limit({ ...call, limit: none })).toMatchObject({ success: true, limit: 20 });
     expect(await limiter.peek({ ...call, limit: 50 })).toMatchObject({ success: true, remaining: 47 });
     expect(await limiter.acquire({ ...call, limit: 50, cost: 30 })).toMatchObject({ success: true });
-    expect(await limiter.limit({ ...call, limit: 60, cost: -1 })).toMatchObject({ limit: 60 });
     const all = [
       { ...call, limit: 60 },
       { ...call, rule: "other", limit: 0 },
@@ -114,18 +113,26 @@ describe("the service binding", () => {
     expect(await limiter.limit({ rule: "login", key })).toMatchObject({ admitted: true });
   });
 
-  it("refunds a negative cost, but never more than was counted", async () => {
+  it("refunds a cost, but never more than was counted", async () => {
     const key = newKey();
     const request = { rule: "login", key };
     await limiter.limit({ ...request, cost: 3 });
-    expect(await limiter.limit({ ...request, cost: -2 })).toEqual(ONE_USED);
+    expect(await limiter.refund({ ...request, cost: 2 })).toEqual({ ...ONE_USED, duplicate: false });
     expect(await limiter.limit({ ...request, cost: 19 })).toMatchObject({ admitted: true, remaining: 0 });
-    expect(await limiter.limit({ ...request, cost: -3 })).toMatchObject({ how: "owner", remaining: 3 });
+    expect(await limiter.refund({ ...request, cost: 3 })).toMatchObject({ how: "owner", remaining: 3 });
     expect(await limiter.limit({ ...request, cost: 4 })).toMatchObject({ admitted: false });
     expect(await limiter.limit({ ...request, cost: 3 })).toMatchObject({ admitted: true });
     const other = { rule: "login", key: newKey() };
     await limiter.limit({ ...other, cost: 9 });
-    expect(await limiter.limit({ ...other, cost: -99 })).toMatchObject({ remaining: 20 });
+    expect(await limiter.refund({ ...other, cost: 99 })).toMatchObject({ remaining: 20 });
+  });
+
+  it("gives no quota for a negative cost", async () => {
+    const request = { rule: "login", key: newKey() };
+    await limiter.limit({ ...request, cost: 20 });
+    const error = await limiter.limit({ ...request, cost: -20 }).then(String, String);
+    expect(error).toContain("(use refund to give cost back), got -20");
+    expect(await limiter.limit(request)).toMatchObject({ admitted: false });
   });
 
   it("with drain, a rejected call uses up the remaining quota, and an allowed call pays only its cost", async () => {
@@ -133,7 +140,7 @@ describe("the service binding", () => {
     await limiter.limit({ ...request, cost: 15 });
     expect(await limiter.limit({ ...request, cost: 9 })).toMatchObject({ admitted: false, remaining: 5 });
     expect(await limiter.limit({ ...request, cost: 5, drain: true })).toMatchObject({ admitted: true });
-    await limiter.limit({ ...request, cost: -5 });
+    await limiter.refund({ ...request, cost: 5 });
     const drained = await limiter.limit({ ...request, cost: 21, drain: true });
     expect(drained).toMatchObject({ admitted: false, remaining: 0 });
     expect(await limiter.limit(request)).toMatchObject({ admitted: false, remaining: 0 });
@@ -232,8 +239,8 @@ describe("errors of the service binding", () => {
       () => untyped.peek({ rule: "login", key: "a", cost: -1 }),
       "cost: expected a number above 0 and up to 10000000000000, got -1",
     ],
-    ["a cost of NaN", () => untyped.limit({ rule: "login", key: "a", cost: NaN }), "refund, got NaN"],
-    ["a BigInt cost", () => untyped.limit({ rule: "login", key: "a", cost: 2n }), "refund, got 2"],
+    ["a cost of NaN", () => untyped.limit({ rule: "login", key: "a", cost: NaN }), "got NaN"],
+    ["a BigInt cost", () => untyped.limit({ rule: "login", key: "a", cost: 2n }), "got 2n"],
     ["a function", () => untyped.limit({ rule: "login", key: () => "a" }), "characters, got a function"],
     [
       "an unknown field",

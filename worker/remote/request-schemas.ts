@@ -25,7 +25,7 @@ const stringUpTo = (max: number) => v.pipe(v.string(), v.minLength(1), v.maxLeng
 
 /** Costs may be fractions, which are rounded up later. */
 const positiveCost = v.pipe(v.number(), v.gtValue(0), v.maxValue(COUNT_MAX));
-const costFrom = (min: number) => v.pipe(v.number(), v.minValue(min), v.maxValue(COUNT_MAX));
+const finalCost = v.pipe(v.number(), v.minValue(0), v.maxValue(COUNT_MAX));
 
 const anchorSchema = v.exactOptional(v.union([stringUpTo(64), v.number()]));
 
@@ -38,13 +38,8 @@ export const limitRequestSchema = v.strictObject({
   holdMs: v.exactOptional(integerUpTo(HOLD_MS_MAX)),
 });
 
-const nonZeroCost = v.pipe(
-  costFrom(-COUNT_MAX),
-  v.check((cost) => cost !== 0),
-);
 export const countedRequestSchema = v.strictObject({
   ...limitRequestSchema.entries,
-  cost: v.exactOptional(nonZeroCost),
   drain: v.exactOptional(v.boolean()),
 });
 
@@ -75,7 +70,7 @@ export const usageRecordSchema = v.strictObject({
 const RECEIPT = /^[0-9a-f]{16}\.[0-9a-f]{32}\.[0-9a-f]{16}$/;
 export const settlementSchema = v.strictObject({
   receipt: v.pipe(v.string(), v.regex(RECEIPT)),
-  cost: v.exactOptional(costFrom(0)),
+  cost: v.exactOptional(finalCost),
 });
 
 export const multiSettlementSchema = v.strictObject({

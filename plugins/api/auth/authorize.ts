@@ -25,12 +25,6 @@ export function authorizeCounting(call: ApiCall, input: unknown): unknown {
   if (call.token !== "COUNT_TOKEN" || !isTable(input)) {
     return input;
   }
-  // A refund can bring any counter to 0, so it is as powerful as a reset.
-  if (typeof input.cost === "number" && input.cost < 0) {
-    throw new Forbidden(
-      'COUNT_TOKEN cannot refund; reserve the cost with "holdMs" and settle it, or use ADMIN_TOKEN',
-    );
-  }
   for (const request of Array.isArray(input.all) ? input.all : [input]) {
     if (isTable(request) && typeof request.rule === "string") {
       authorizeRule(call, request.rule);

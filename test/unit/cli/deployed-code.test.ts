@@ -248,7 +248,7 @@ describe("a call of the service binding", () => {
     ["limit({ all: [{ rule, key }] })", ["unapplied-field"]],
     ["limit({ rule, key, holdMs: 1000 })", []],
     ["limit({ rule, key, cost: 0 })", []],
-    ["limit({ rule, key, cost: -1 })", []],
+    ["refund({ rule, key, cost: 1 })", []],
     ["acquire({ rule, key })", []],
     ["reset(rule, key)", []],
   ])("%s under a rule with count has the warnings %j", async (call, kinds) => {

@@ -47,14 +47,10 @@ describe("a rate limit decision", () => {
     ]);
   });
 
-  it("can be a refund or a drain", async () => {
+  it("can be a drain", async () => {
     const { client, requests } = await startClient(json({ decision: DECISION }));
-    expect(await client.limit({ ...request, cost: -2 })).toEqual(ADMITTED);
     expect(await client.limit({ ...request, drain: true })).toEqual(ADMITTED);
-    expect(requests.map(({ body }) => body)).toEqual([
-      { ...request, cost: -2 },
-      { ...request, cost: 1, drain: true },
-    ]);
+    expect(requests.map(({ body }) => body)).toEqual([{ ...request, cost: 1, drain: true }]);
   });
 
   it('has the kind "denied" and the retry time if the server rejects the request', async () => {
@@ -218,11 +214,10 @@ describe("a failed call returns the reason instead of throwing", () => {
       client.peek(request),
       client.reset(rule, key),
       client.unblock(rule, key),
-      client.limit({ ...request, cost: -2 }),
       client.limit({ ...request, drain: true }),
     ];
     await vi.advanceTimersByTimeAsync(520);
-    const timeouts = [20, 20, 20, 520, 520, 520, 520, 520];
+    const timeouts = [20, 20, 20, 520, 520, 520, 520];
     expect(await Promise.all(calls)).toEqual(
       timeouts.map((ms) => ({ kind: "failed", reason: "timeout", message: `no response within ${ms} ms` })),
     );

@@ -1,10 +1,35 @@
 /** Sends a change of credits or a charge to one account, even if the key can stand for several counters. */
 
 import type { ActionByKind, CommandResult } from "../../../shared/protocol/commands.ts";
+import { quote } from "../../../shared/quote.ts";
+import { CUSTOM_PREFIX } from "../../../shared/rules/keys/request-key.ts";
+import { BadRequest } from "../../engine/errors.ts";
 import { RefusedCommand } from "../../engine/owners/command.ts";
 import { type Scope, sendToOwner } from "../call.ts";
-import type { Counter } from "../counter.ts";
+import { type Counter, lookUp } from "../counter.ts";
 import { type Candidates, pickInUse, rankUse } from "../keys/candidates.ts";
+
+/**
+ * Throws if code has passed a result's `account`, such as `key=bob`, as the key. The top-up would go to a client of
+ * that name. It cannot go to bob instead, because a user can choose the name `key=bob`.
+ */
+export async function refuseAccountName(scope: Scope, candidates: readonly Counter[]): Promise<void> {
+  const { handle, key } = candidates[0] as Counter;
+  const named = key.startsWith(CUSTOM_PREFIX) ? lookUp(handle, key) : undefined;
+  if (named === undefined) {
+    return;
+  }
+
+  const [isNamedInUse, ...areOwnInUse] = await Promise.all(
+    [named, ...candidates].map(async (counter) => {
+      const account = await sendToOwner(scope, counter, { kind: "peek" });
+      return counter.hasCounted || rankUse(account) > 0;
+    }),
+  );
+  if (isNamedInUse && !areOwnInUse.includes(true)) {
+    throw new BadRequest(`key: expected the key that you pass to limit, without "key=", got ${quote(key)}`);
+  }
+}
 
 /**
  * Returns the candidate that is in use, or else the one that requests are expected to use.

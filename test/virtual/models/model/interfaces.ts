@@ -9,13 +9,12 @@ import { HOLD_MS, HOUR, MODEL_RULES, type Plan, type RuleName } from "./rules.ts
 export type Interface = "library" | "middleware" | "binding" | "http";
 
 /**
- * The only differences between the interfaces, as `worker/operations/front-ends.ts` lists them. The first three affect the
+ * The only differences between the interfaces, as `worker/operations/front-ends.ts` lists them. The first two affect the
  * calls of this test. The others concern input that it does not send, such as the option `limit`.
  */
 export const DIFFERENCES = {
   code: {
     costOfZero: "peek",
-    negativeCost: "invalid",
     hasDeprecatedNames: false,
     waitsForBan: true,
     keepsLastLimit: false,
@@ -25,7 +24,6 @@ export const DIFFERENCES = {
   },
   api: {
     costOfZero: "invalid",
-    negativeCost: "refund",
     hasDeprecatedNames: true,
     waitsForBan: false,
     keepsLastLimit: true,
@@ -53,24 +51,19 @@ export interface Call {
 
 /** Returns the operation that a call stands for, or `undefined` if its interface refuses it. */
 export function interpret({ via, rule, operation }: Call): Operation | undefined {
-  const { costOfZero, negativeCost } = getDifferences(via);
+  const { costOfZero } = getDifferences(via);
   if (operation.kind !== "limit" || via === "middleware") {
     return operation;
   }
   const { cost, plan } = operation;
   // Only a middleware knows when the work ends, and can release the slot.
-  if (MODEL_RULES[rule].kind === "concurrent" && cost >= 0) {
+  if (MODEL_RULES[rule].kind === "concurrent") {
     return undefined;
   }
   if (cost === 0) {
     return costOfZero === "peek" ? { kind: "peek", cost: 1, plan } : undefined;
   }
-  if (cost > 0) {
-    return operation;
-  }
-  return negativeCost === "refund"
-    ? { kind: "refund", amount: -cost, plan, idempotencyKey: undefined }
-    : undefined;
+  return cost > 0 ? operation : undefined;
 }
 
 const AMOUNT_FIELDS = { refund: "cost", topUp: "amount", setCount: "count" } as const;
@@ -241,7 +234,6 @@ export function buildExpectation(call: Call, plan: Plan, outcome: Outcome, obser
     ...(outcome.isIneffective && { warning: NOTHING_REFUNDED }),
   };
   const isUnban = operation.kind === "unban";
-  // A negative cost in `limit` is a refund without an idempotency key.
   const extra = operation.kind === "limit" ? {} : { duplicate, keptLongerBan };
   const state = account && describeAccount(call, plan, decision, account, found, observed);
   // An operator is warned about a ban if no request is known to have used the counter.
