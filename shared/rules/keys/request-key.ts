@@ -25,6 +25,7 @@ import {
   type AccessCheck,
   checkCallAccess,
   compileAccessCheck,
+  isOnSiteList,
   type ScreenedCall,
 } from "../lists/allow-deny.ts";
 import { type Condition, compilePlanCondition } from "../matching/conditions.ts";
@@ -46,6 +47,8 @@ export interface KeyAndCost {
    * Returns the client's network, if it is known. A client that uses many keys is recognised by its network.
    */
   getNetwork?(): KeyMessage;
+  /** True for `limiter.attempt`. It keeps its reservations while its work runs, and is exact by default. */
+  readonly isAttempt?: boolean | undefined;
   /** Set while a request waits. If it returns true, the request is dropped instead of being allowed. */
   isAbandoned?: (() => boolean) | undefined;
 }
@@ -58,7 +61,7 @@ export interface CountedRequest extends KeyAndCost {
   listAddresses(rule: Rule): readonly ClientAddress[];
   /** The rules that a call names, including those that do not count it. */
   readonly namedRules?: readonly Rule[];
-  /** True if the client is on the site-wide allow list, or on that of one of its rules. No site-wide ban applies then. */
+  /** True if an allow list exempts the whole request or call from site-wide bans. */
   readonly isAllowListed?: boolean;
   /** See `Requester.isInKey`. */
   readonly hasAddressInKey?: boolean | undefined;
@@ -144,9 +147,17 @@ export class KeyExtractor {
     return this.#isInPlan?.(attributes) !== false;
   }
 
-  /** Returns what the rule does with a request, given its `allow` and `deny` lists and its `missing` setting. */
+  /**
+   * Returns what the rule does with a request, given its `allow` and `deny` lists and its `missing` setting. The
+   * site-wide allow list applies later, in `ParsedRequest.isLifted`, because it depends on the request's final key.
+   */
   screen(attributes: RequestAttributes, client: ClientAddress): Treatment {
-    return this.#getTreatment(this.#checkLists?.(attributes, client), attributes);
+    const isAllowListed = this.#checkLists?.(attributes, client);
+    const treatment = this.#getTreatment(isAllowListed, attributes);
+
+    // A request from the site-wide allow list needs no key, but a function may yet name its account.
+    const lacksKey = treatment === "refused" && isAllowListed === undefined;
+    return lacksKey && isOnSiteList(this.rule, client) ? "counted" : treatment;
   }
 
   /** Like `screen`, for a call. Its key can be on a list too, and can be missing only if it is read from a request. */

@@ -5,7 +5,7 @@
 import { ClientAddress } from "../../request/address.ts";
 import type { RequestAttributes } from "../../request/attributes.ts";
 import { parseWorkerKey } from "../../request/caller.ts";
-import { type KeyPart, normalizePartValue, parseKeyPart } from "../../request/key-parts.ts";
+import { getPartValues, type KeyPart, normalizePartValue, parseKeyPart } from "../../request/key-parts.ts";
 import { parseKeyValues, unescapeKeyValue } from "../../request/key-text.ts";
 import { AccessList } from "../matching/conditions.ts";
 import type { Rule } from "../rule.ts";
@@ -19,9 +19,13 @@ export type AccessCheck = (attributes: RequestAttributes, client: ClientAddress)
 
 const accessCheckCache = new WeakMap<Rule, AccessCheck>();
 
-/** Compiles a rule's `allow` and `deny` lists, and the site-wide allow list. Returns `undefined` if all are empty. */
+/** True if the client's IP address is on the site-wide allow list. */
+export const isOnSiteList = ({ siteAllow }: Rule, client: ClientAddress): boolean =>
+  siteAllow !== undefined && getIpRanges(siteAllow).has(client);
+
+/** Compiles a rule's `allow` and `deny` lists. Returns `undefined` if both are empty. */
 export function compileAccessCheck(rule: Rule): AccessCheck | undefined {
-  if (rule.allow.length + rule.deny.length === 0 && rule.siteAllow === undefined) {
+  if (rule.allow.length + rule.deny.length === 0) {
     return undefined;
   }
   const cached = accessCheckCache.get(rule);
@@ -30,12 +34,15 @@ export function compileAccessCheck(rule: Rule): AccessCheck | undefined {
   }
   const allow = rule.allow.length > 0 ? new AccessList(rule.allow, true) : undefined;
   const deny = new AccessList(rule.deny, false);
-  const siteAllow = rule.siteAllow && getIpRanges(rule.siteAllow);
   const checkAccess: AccessCheck = (attributes, client) => {
-    if (siteAllow?.has(client) || allow?.has(attributes, client)) {
+    if (allow?.has(attributes, client)) {
       return true;
     }
-    return deny.has(attributes, client) ? false : undefined;
+    // The site-wide list protects an IP address from `deny`, but not a denied API key that is sent from there.
+    const isDenied =
+      deny.has(attributes, client) &&
+      (!isOnSiteList(rule, client) || deny.has(attributes, new ClientAddress()));
+    return isDenied ? false : undefined;
   };
   accessCheckCache.set(rule, checkAccess);
   return checkAccess;
@@ -61,7 +68,9 @@ export interface ScreenedCall {
 export interface Screening {
   /** The result of an `AccessCheck`. */
   readonly isAllowed: boolean | undefined;
-  /** The IP addresses to which network bans apply. Those on the `allow` list are left out. */
+  /** Set if only the site-wide allow list allows the call. */
+  readonly isLifted?: true;
+  /** The IP addresses to which network bans apply. Those on an allow list are left out. */
   readonly addresses: readonly ClientAddress[];
 }
 
@@ -72,7 +81,8 @@ export interface Screening {
  * So each address in the key can reject the call. An exemption needs all of them to be allowed, and the key or its
  * first item to be an address by which the rule counts.
  */
-export function screenCall({ rule, key, requester }: ScreenedCall): Screening {
+export function screenCall(call: ScreenedCall): Screening {
+  const { rule, key, requester } = call;
   const isKnown = requester !== undefined && requester.client.bytes > 0;
   const items = isKnown ? [] : splitKeyList(key);
   const stated = items.map((item) => buildAttributesFromKey(rule, item).client);
@@ -83,26 +93,68 @@ export function screenCall({ rule, key, requester }: ScreenedCall): Screening {
           parseWorkerKey(item) ?? new ClientAddress().read(stated[at] ?? (item.split("/")[0] as string)),
       );
   const addresses = clients.filter(({ bytes }) => bytes > 0);
-  const checkAccess = compileAccessCheck(rule);
-  if (checkAccess === undefined) {
+  if (!hasLists(rule)) {
     return { isAllowed: undefined, addresses };
   }
+
+  const checkAccess = compileAccessCheck(rule);
   const fromKey = buildAttributesFromKey(rule, key);
   const byHeader = [fromKey, requester?.attributes ?? fromKey].map((one) =>
-    checkAccess(one, new ClientAddress()),
+    checkAccess?.(one, new ClientAddress()),
   );
-  const byAddress = addresses.map((client) => checkAccess(fromKey, client));
-  const others = addresses.filter((_, at) => byAddress[at] !== true);
-  const mayExempt = isKnown || (stated[0] && clients[0]?.bytes);
-  if (byHeader.includes(true) || (mayExempt && others.length === 0)) {
+  const byAddress = addresses.map((client) => checkAccess?.(fromKey, client));
+  const others = addresses.filter((client, at) => byAddress[at] !== true && !isOnSiteList(rule, client));
+  const areAllListed = (isKnown || (stated[0] && clients[0]?.bytes)) && others.length === 0;
+  if (byHeader.includes(true) || (areAllListed && byAddress.every(Boolean))) {
     return { isAllowed: true, addresses: [] };
   }
-  return { isAllowed: [...byHeader, ...byAddress].includes(false) ? false : undefined, addresses: others };
+  if ([...byHeader, ...byAddress].includes(false)) {
+    return { isAllowed: false, addresses: others };
+  }
+
+  const isLifted = areAllListed && !countsAccount(call, clients[0] as ClientAddress);
+  return isLifted
+    ? { isAllowed: true, isLifted, addresses: [] }
+    : { isAllowed: undefined, addresses: others };
 }
+
+const hasLists = (rule: Rule): boolean => (rule.siteAllow ?? compileAccessCheck(rule)) !== undefined;
 
 /** Returns `isAllowed` of `screenCall`. It costs nothing under a rule without lists. */
 export const checkCallAccess = (call: ScreenedCall): boolean | undefined =>
-  compileAccessCheck(call.rule) && screenCall(call).isAllowed;
+  hasLists(call.rule) ? screenCall(call).isAllowed : undefined;
+
+/** A key that a middleware or a call counts. Without `key`, the rule reads its own key from the requester. */
+type CountedKey = Omit<ScreenedCall, "key"> & { readonly key: string | undefined };
+
+/**
+ * True if a counter belongs to an account, which the site-wide allow list does not exempt. An account has the same
+ * counter from every IP address. Its key comes from the application's code, a header, a cookie or a parameter, or is billed.
+ */
+export function countsAccount({ rule, key, requester }: CountedKey, client: ClientAddress): boolean {
+  if (requester?.isInKey) {
+    return false;
+  }
+
+  const parts = rule.key.map(parseKeyPart) as readonly KeyPart[];
+  const ipIndex = parts.findIndex(({ kind }) => kind === "ip");
+  const isAccountRule = ipIndex < 0 && (rule.usage === true || parts.some((part) => "name" in part));
+  // A request with several values for its key is counted by IP address, but it still names an account.
+  const sent = requester?.suppliesKey ? requester.attributes : undefined;
+  if (sent && isAccountRule && parts.every((part) => getPartValues(part, sent).length > 0)) {
+    return true;
+  }
+  if (key === undefined || (ipIndex < 0 && !isAccountRule && parseKeyValues(key, parts))) {
+    return false;
+  }
+
+  const format = (address: ClientAddress): string | undefined =>
+    address.format(rule.ipv6Prefix, rule.ipv4Prefix);
+  return !splitKeyList(key).some((item) => {
+    const text = parseKeyValues(item, parts)?.[ipIndex] ?? item.replace(/^ip=/, "");
+    return (format(new ClientAddress().read(text)) ?? text) === format(client);
+  });
+}
 
 /** A key list arrives as JSON. Any other key is its own only item. */
 function splitKeyList(key: string): readonly string[] {

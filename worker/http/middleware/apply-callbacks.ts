@@ -80,7 +80,7 @@ function applyResults(scope: RequestScope, set: RuleSet, allResults: readonly Ca
     }
     // Never refuse a CORS preflight, which has neither body nor credentials. That would block the actual request.
     if (!parsedRequest.isPreflight) {
-      refused = addRefusal(refused, index, results);
+      refused = addRefusal(refused, index, results, parsedRequest);
     }
   }
 
@@ -158,11 +158,16 @@ function getRequestLimit({ limit, unknown }: CallbackResults, isPreflight: boole
   return typeof limit === "number" ? limit : "rule";
 }
 
-function addRefusal(set: RuleSet, index: number, { key, cost }: CallbackResults): RuleSet {
+function addRefusal(
+  set: RuleSet,
+  index: number,
+  { key, cost }: CallbackResults,
+  request: ParsedRequest,
+): RuleSet {
   if (key === REFUSE) {
     return set.withRejection(index);
   }
-  return cost === COST_FAILED ? set.withUnknownCost(index) : set;
+  return cost === COST_FAILED && !request.isLifted(index) ? set.withUnknownCost(index) : set;
 }
 
 /**

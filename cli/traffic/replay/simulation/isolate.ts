@@ -69,7 +69,7 @@ export class ReplayIsolate extends VirtualRuntime {
   request(attributes: RequestAttributes, response: ResponseAttributes, done: DecisionCallback): void {
     const { match, countings } = this.#environment;
     const keys = new ParsedRequest(countings, attributes, this.#isOverLimit);
-    let set = refuseAmbiguousKeys(match(attributes, keys.client), keys);
+    let set = refuseAmbiguousKeys(keys.removeLifted(match(attributes, keys.client)), keys);
     if (set.refusedBy === undefined && keys.isPreflight) {
       set = RuleSet.empty(this.clients.rules, true).withRules(
         set.indexes.filter((index) => !keys.isFreePreflight(index)),
