@@ -18,6 +18,8 @@ export interface RulePart {
   requestLimit: RequestLimit;
   /** The rule's calendar with the request's anchor, if the request has one. */
   anchored: ClientCalendar | undefined;
+  /** See `KeyAndCost.isAttempt`. */
+  isAttempt: boolean;
   /** The local limits for the rule, its temporary change, and the request's limit. */
   limits: LocalLimits;
   /**
@@ -84,6 +86,7 @@ export const createPart = (limits: LocalLimits, index: number): RulePart => ({
   client: undefined,
   used: 0,
   anchored: undefined,
+  isAttempt: false,
   verdict: "needs-owner",
   settled: undefined,
   early: undefined,

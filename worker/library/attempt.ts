@@ -1,6 +1,11 @@
 /** `limiter.attempt`. It imports no engine code, so that `connectLimiter` can use it too. */
 import { formatValue } from "../../shared/format-value.ts";
-import { FAILURE_STATUS, SUCCESS_STATUS } from "../../shared/rules/costs/attempt-status.ts";
+import {
+  FAILURE_STATUS,
+  isUnservedStatus,
+  NO_OUTCOME_STATUS,
+  SUCCESS_STATUS,
+} from "../../shared/rules/costs/attempt-status.ts";
 import type { AttemptResult, LimitResult } from "../operations/result-types.ts";
 import { checkOptionNames } from "./check-options.ts";
 import { LimiterError } from "./error.ts";
@@ -14,7 +19,7 @@ export interface DecidedAttempt {
   readonly rejection?: LimitResult | undefined;
   /**
    * Set if the attempt has reservations. It never rejects.
-   * @param status the status of the outcome, or `undefined` if the work has thrown
+   * @param status the status of the outcome, or `undefined` if the work has thrown an error that is a failure
    */
   readonly settle?: ((status: number | undefined) => unknown) | undefined;
 }
@@ -33,11 +38,20 @@ function checkFunction(name: string, value: unknown): void {
   }
 }
 
+async function getValueStatus(value: unknown, { failed }: AttemptOptions): Promise<number> {
+  if (value instanceof Response && isUnservedStatus(value.status)) {
+    return NO_OUTCOME_STATUS;
+  }
+  return (await failed(value)) ? FAILURE_STATUS : SUCCESS_STATUS;
+}
+
 export function createAttempt(decide: DecideAttempt): Attempt {
   return async (keys, work, options) => {
     checkFunction("work", work);
     checkFunction("failed", options?.failed);
-    checkOptionNames(options, ["failed", "request"], "options", "invalid-argument");
+    const { failedWith = () => true } = options;
+    checkFunction("failedWith", failedWith);
+    checkOptionNames(options, ["failed", "failedWith", "request"], "options", "invalid-argument");
 
     const { rejection, settle } = await decide(keys, { request: options.request });
     if (rejection !== undefined) {
@@ -46,8 +60,14 @@ export function createAttempt(decide: DecideAttempt): Attempt {
 
     let status: number | undefined;
     try {
-      const value = await work();
-      status = (await options.failed(value)) ? FAILURE_STATUS : SUCCESS_STATUS;
+      let value: unknown;
+      try {
+        value = await work();
+      } catch (error) {
+        status = (await failedWith(error)) ? undefined : NO_OUTCOME_STATUS;
+        throw error;
+      }
+      status = await getValueStatus(value, options);
       return { value, rejection: undefined };
     } finally {
       await settle?.(status);

@@ -76,7 +76,7 @@ export const settlementSchema = v.strictObject({
 export const multiSettlementSchema = v.strictObject({
   receipt: v.pipe(v.string(), v.regex(MULTI_RECEIPT)),
   cost: v.exactOptional(v.literal(0)),
-  costs: v.exactOptional(v.record(v.string(), costFrom(0))),
+  costs: v.exactOptional(v.record(v.string(), finalCost)),
 });
 
 /** The fields that identify one client, by its key or by its displayed hash. */

@@ -166,6 +166,7 @@ export class ClientStore {
     part.holdMax = part.limits.rule.defaultHoldMax && keyAndCost.getHoldMax?.(part.index);
     part.requestLimit = keyAndCost.getLimit?.(part.index) ?? "rule";
     part.anchored = keyAndCost.getCalendar?.(part.index);
+    part.isAttempt = keyAndCost.isAttempt === true;
   }
 
   /**
@@ -207,7 +208,8 @@ export class ClientStore {
     }
     part.used = part.slot < 0 || part.client !== undefined ? 0 : this.table.used(part.slot, now);
     const lease = part.client?.lease;
-    part.limits = part.limits.forRequest(part.requestLimit, lease?.limits.codeLimit, now, part.anchored);
+    const { requestLimit, anchored, isAttempt } = part;
+    part.limits = part.limits.forRequest(requestLimit, lease?.limits.codeLimit, now, anchored, isAttempt);
     lease?.select(part.limits, now);
   }
 

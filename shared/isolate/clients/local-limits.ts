@@ -86,6 +86,8 @@ export class LocalLimits {
   #allowanceMax = 0;
   #basis: AutoThresholdInputs | undefined;
   readonly #isolates: IsolateEstimate;
+  /** True for `limiter.attempt`, which has no local allowance unless the rule sets its own accuracy. */
+  readonly #isAttempt: boolean;
 
   constructor(
     rule: Rule,
@@ -93,8 +95,10 @@ export class LocalLimits {
     requestLimit: RequestLimit = "rule",
     codeLimit?: number,
     anchored?: ClientCalendar,
+    isAttempt = false,
   ) {
     this.anchored = anchored;
+    this.#isAttempt = isAttempt;
     this.rule = rule;
     this.base = base ?? this;
     this.requestLimit = requestLimit;
@@ -118,12 +122,13 @@ export class LocalLimits {
     lastCodeLimit: number | undefined,
     now: EpochMs,
     anchored?: ClientCalendar,
+    isAttempt: boolean = this.#isAttempt,
   ): LocalLimits {
-    if (limit === "rule" && anchored === undefined) {
+    if (limit === "rule" && anchored === undefined && !isAttempt) {
       return this.base;
     }
     const codeLimit = typeof limit === "number" ? limit : limit === "rule" ? undefined : lastCodeLimit;
-    const limits = new LocalLimits(this.rule, this.base, limit, codeLimit, anchored);
+    const limits = new LocalLimits(this.rule, this.base, limit, codeLimit, anchored, isAttempt);
     limits.refresh(now);
     return limits;
   }
@@ -194,14 +199,15 @@ export class LocalLimits {
   /** Recomputes the values for the limit in force. */
   #applyLimit(change: RuleChange | undefined): void {
     const { rule, codeLimit } = this;
-    const { algorithm, excessMax, threshold } = rule;
+    const { algorithm, exactUpTo, excessMax, threshold } = rule;
     const resolved = resolveLimit(rule, rule.window, { fromCode: codeLimit, change: change?.limit });
     const { limit } = resolved;
     this.change = change;
     this.limit = resolved.none === true ? 0 : limit;
     this.capacity = getCapacity(resolved);
-    const isExact =
-      this.anchored !== undefined || (codeLimit !== undefined && codeLimit <= (rule.exactUpTo ?? -1));
+    const isExactByDefault =
+      exactUpTo !== undefined && (this.#isAttempt || (codeLimit !== undefined && codeLimit <= exactUpTo));
+    const isExact = this.anchored !== undefined || isExactByDefault;
     const size = resolved === rule ? Number.POSITIVE_INFINITY : Math.min(limit, this.capacity);
     const cap = isExact ? 0 : size;
     this.#reportThresholdMax = Math.max(0, Math.min(threshold, cap) - 1);

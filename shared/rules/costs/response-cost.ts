@@ -6,6 +6,7 @@
 import { type DurationMs, durationMs } from "../../time.ts";
 import { LIMIT_MAX } from "../parsing/rule-schema.ts";
 import type { ResponseCondition, ResponseCost, Rule } from "../rule-types.ts";
+import { isUnservedStatus, NO_OUTCOME_STATUS } from "./attempt-status.ts";
 import { parseCostText } from "./cost.ts";
 
 export type { ResponseCondition, ResponseCost } from "../rule-types.ts";
@@ -59,7 +60,8 @@ export function isCounted(
   response: ResponseAttributes,
 ): boolean {
   if (shorthand !== undefined) {
-    return shorthand === (response.status >= 400 ? "failures" : "successes");
+    const hasOutcome = response.hasThrown === true || !isUnservedStatus(response.status);
+    return hasOutcome && shorthand === (response.status >= 400 ? "failures" : "successes");
   }
   if (
     status !== undefined &&
@@ -75,7 +77,7 @@ export function isCounted(
 
 /** True if a rule counts an attempt with this status. An attempt has no response headers. */
 export const isAttemptCounted = ({ count }: ResponseCharging, status: number): boolean =>
-  count === undefined || isCounted(count, { status, header: () => null });
+  count === undefined || (status !== NO_OUTCOME_STATUS && isCounted(count, { status, header: () => null }));
 
 /** True if a request's cost depends on its response, or on when the response ends. */
 export const dependsOnResponse = ({ count, costAfter, atOnce }: ResponseCharging): boolean =>

@@ -200,7 +200,8 @@ describe.each(SETUPS)("%s", (setup) => {
     [{ ip: null }, {}, /^key: expected a string, a number or a Request/],
     [{ ip: { key: "ann", cots: 2 } }, {}, /"cots"/],
     [{ ip: "ann" }, { failed: undefined }, /^failed: expected a function/],
-    [{ ip: "ann" }, { window: "1h" }, /^options: expected one of failed, request/],
+    [{ ip: "ann" }, { failedWith: true }, /^failedWith: expected a function/],
+    [{ ip: "ann" }, { window: "1h" }, /^options: expected one of failed, failedWith, request/],
     [{ ip: "ann" }, { request: "/" }, /^request: expected a Request/],
   ])("throws for %j and %j before the work runs", async (keys, options, message) => {
     const { isolate } = await start();
@@ -224,6 +225,60 @@ describe.each(SETUPS)("%s", (setup) => {
     const failed = () => Promise.reject(new Error("bug"));
     await expect(limiter.attempt({ account: "ann" }, () => 7, { failed })).rejects.toThrow("bug");
     expect((await limiter.peek("account", "ann")).remaining).toBe(2);
+  });
+
+  describe("with failedWith", () => {
+    const fail = (error: Error) => () => Promise.reject(error);
+    const options = {
+      failed: () => false,
+      failedWith: async (error: unknown) => error instanceof RangeError,
+    };
+
+    it.each([
+      ["failures", 3, 2],
+      [{ status: ["4xx", "5xx"] }, 3, 2],
+      ["successes", 3, 3],
+      [undefined, 2, 1],
+    ] as const)("count = %j leaves %i after another error, and then %i", async (count, other, failure) => {
+      const { limiter } = (await start({ account: { ...FAILURES, count } })).isolate;
+      for (const [error, remaining] of [
+        [new TypeError("database"), other],
+        [new RangeError("password"), failure],
+      ] as const) {
+        await expect(limiter.attempt({ account: "ann" }, fail(error), options)).rejects.toBe(error);
+        expect((await limiter.peek("account", "ann")).remaining).toBe(remaining);
+      }
+    });
+
+    it("an error of failed or of failedWith is a failure", async () => {
+      const { limiter } = (await start({ account: FAILURES })).isolate;
+      const bug = fail(new TypeError("bug"));
+      const attempts = [
+        () => limiter.attempt({ account: "ann" }, () => 7, { ...options, failed: bug }),
+        () =>
+          limiter.attempt({ account: "ann" }, fail(new Error("database")), { ...options, failedWith: bug }),
+      ];
+      for (const attempt of attempts) {
+        await expect(attempt()).rejects.toThrow("bug");
+      }
+      expect((await limiter.peek("account", "ann")).remaining).toBe(1);
+    });
+
+    it.each([
+      [false, 3],
+      [true, 2],
+    ])("if the client has disconnected (%s), another error leaves %i", async (disconnects, remaining) => {
+      const { site, isolate, send } = await start({ ip: FAILURES });
+      const client = new AbortController();
+      const sent = send(`password=outage&ms=${2 * SECOND}`, { signal: client.signal }).catch(() => "left");
+      await site.advance(1.5 * SECOND);
+      if (disconnects) {
+        client.abort();
+      }
+      expect(await sent).toBe(disconnects ? "left" : "threw");
+      await site.advance(40 * SECOND);
+      expect((await isolate.limiter.peek("ip", "203.0.113.1")).remaining).toBe(remaining);
+    });
   });
 
   it("reports a rule under which it can never count", async () => {

@@ -31,15 +31,16 @@ export function createLogin(setup: (typeof SETUPS)[number], scope: Scope) {
     const check = async (): Promise<boolean> => {
       checks.started += 1;
       await scope.sleep(ms);
-      if (password === "throw") {
+      if (password === "throw" || password === "outage") {
         throw new RangeError("database");
       }
       return password === "right";
     };
 
+    const options = { request, ...(password === "outage" && { failedWith: () => false }) };
     let result: AttemptResult<boolean>;
     try {
-      result = await limiter.attempt(keys as never, check, { failed: (isRight) => !isRight, request });
+      result = await limiter.attempt(keys as never, check, { failed: (isRight) => !isRight, ...options });
     } catch (error) {
       if (error instanceof RangeError) {
         return "threw";
