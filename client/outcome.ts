@@ -19,6 +19,8 @@ export interface Quota {
    * and absent if the key has none.
    */
   readonly credits?: number;
+  /** Set if the key's plan or override is `"unlimited"`. `limit` and `remaining` are then `Infinity`, and `null` in JSON. */
+  readonly unlimited?: true;
   /** When the quota resets, as Unix time in milliseconds. */
   readonly reset: number;
 }
@@ -40,6 +42,8 @@ interface DecisionFields {
    * and absent if the key has none.
    */
   readonly credits?: number;
+  /** Set if the key's plan or override is `"unlimited"`. `limit` and `remaining` are then `Infinity`, and `null` in JSON. */
+  readonly unlimited?: true;
   /** When the quota resets, as Unix time in milliseconds. */
   readonly reset: number;
   /** Seconds until a retry may succeed. It is 0 if the request is allowed, or if waiting does not help. */

@@ -46,7 +46,7 @@ function parseDecision(decision: unknown): Outcome {
     return parseBatchError(decision.error);
   }
   const { success, rule, limit, remaining, reset, retryAfter, source, quotas, reason, receipt, ticket } =
-    decision;
+    restoreInfinity(decision);
   const isComplete =
     typeof success === "boolean" &&
     typeof rule === "string" &&
@@ -132,18 +132,33 @@ export function parseAdjusted(body: unknown): Adjusted | Failed {
   };
 }
 
+/** JSON has `null` in place of the `Infinity` of an unlimited quota. */
+function restoreInfinity(quota: Json): Json {
+  if (quota.unlimited !== true) {
+    return quota;
+  }
+  const remaining = quota.remaining === null ? Number.POSITIVE_INFINITY : quota.remaining;
+  return { ...quota, limit: Number.POSITIVE_INFINITY, remaining };
+}
+
 function readQuotas(quota: unknown): readonly Quota[] {
   if (!isObject(quota) || typeof quota.rule !== "string") {
     return [];
   }
-  const [limit, remaining, reset] = [quota.limit, quota.remaining, quota.reset].map(asNumber);
+  const restored = restoreInfinity(quota);
+  const [limit, remaining, reset] = [restored.limit, restored.remaining, quota.reset].map(asNumber);
   if (limit === undefined || remaining === undefined || reset === undefined) {
     return [];
   }
   return [{ rule: quota.rule, limit, remaining, ...readOptionalAmounts(quota), reset }];
 }
 
-const readOptionalAmounts = ({ used, credits }: Json): Pick<Quota, "used" | "credits"> => ({
+const readOptionalAmounts = ({
+  used,
+  credits,
+  unlimited,
+}: Json): Pick<Quota, "used" | "credits" | "unlimited"> => ({
+  ...(unlimited === true && { unlimited }),
   ...(typeof used === "number" && { used }),
   ...(typeof credits === "number" && { credits }),
 });

@@ -1,5 +1,7 @@
 /** The sentences that tell a rejected client its limit, and when to try again. */
+
 import type { Rule } from "./rules/rule.ts";
+import { encodeLimit } from "./unlimited.ts";
 
 type LimitTerms = Pick<Rule, "window" | "calendar" | "atOnce" | "cost" | "costBy" | "costAfter">;
 
@@ -12,7 +14,7 @@ const UNITS = [
 ] as const;
 
 export const formatCount = (count: number, unit: string): string =>
-  `${count} ${unit}${count === 1 ? "" : "s"}`;
+  `${encodeLimit(count)} ${unit}${count === 1 ? "" : "s"}`;
 
 /**
  * Formats a limit, such as `3 requests per minute`. It is in units if a request can cost more than 1.

@@ -22,7 +22,7 @@ import { fail, parseOptions } from "../terminal/run.ts";
 import { requireArgument } from "./arguments.ts";
 import { backUpDerivedSecret } from "./derived-secret.ts";
 import { describeKeyless, type ExportedEntry, fillKeys, readKeysFile } from "./fill-keys.ts";
-import { formatRows, formatTime, isHash, timeSchema } from "./format.ts";
+import { formatRows, formatTime, isHash, limitSchema, timeSchema } from "./format.ts";
 import { buildListNotes } from "./list-notes.ts";
 
 export const LIST_OPTIONS = {
@@ -41,7 +41,7 @@ const entrySchema = v.looseObject({
   label: text,
   hash: v.string(),
   hashId: text,
-  limit: v.optional(v.number()),
+  limit: v.optional(limitSchema),
   until: v.union([timeSchema, v.literal("forever")]),
   by: text,
   who: text,

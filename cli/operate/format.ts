@@ -8,6 +8,8 @@ import { formatNumber, formatTable } from "../terminal/columns.ts";
 /** Unix time in milliseconds, within the range of `Date`. */
 export const timeSchema = v.pipe(v.number(), v.minValue(0), v.maxValue(8.64e15));
 
+export const limitSchema = v.union([v.number(), v.literal("unlimited")]);
+
 /** Formats a time as ISO 8601 in UTC, to the second. */
 export const formatTime = (ms: number): string => new Date(ms).toISOString().replace(/\.\d+/, "");
 

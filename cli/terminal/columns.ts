@@ -1,5 +1,7 @@
 /** Formats tables, numbers and durations for terminal output. */
 
+import type { Limit } from "../../shared/unlimited.ts";
+
 /**
  * Formats rows as aligned columns, each as wide as its widest cell. The first `leftAlignedCount` columns and
  * those in `extraLeftAligned` are left-aligned. The others are right-aligned.
@@ -18,6 +20,7 @@ export function formatTable(
 }
 
 export const formatNumber = (value: number): string => value.toLocaleString("en-US");
+export const formatLimit = (limit: Limit): string => (limit === "unlimited" ? limit : formatNumber(limit));
 export const formatMs = (value: number): string => value.toFixed(1);
 export const formatCount = (value: number, noun: string): string =>
   `${formatNumber(value)} ${noun}${value === 1 || noun === "more" ? "" : "s"}`;

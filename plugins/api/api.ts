@@ -11,6 +11,7 @@ import { escapeUnsafe, quote } from "../../shared/quote.ts";
 import type { HostAndPath } from "../../shared/request/url.ts";
 import { API_TOKEN_NAMES } from "../../shared/rules/variables/variable-table.ts";
 import { epochMs } from "../../shared/time.ts";
+import { replaceUnlimited } from "../../shared/unlimited.ts";
 import type { ResolvedConfig } from "../../worker/engine/config/config.ts";
 import { Unavailable } from "../../worker/engine/errors.ts";
 import { getCurrentPop, readLocation } from "../../worker/engine/location.ts";
@@ -131,7 +132,9 @@ export async function handleApiRequest(
  * screen.
  */
 const toJsonResponse = (result: unknown): Response =>
-  new Response(escapeUnsafe(JSON.stringify(result)), { headers: { "Content-Type": "application/json" } });
+  new Response(escapeUnsafe(JSON.stringify(result, replaceUnlimited)), {
+    headers: { "Content-Type": "application/json" },
+  });
 
 /** Copies the request for the router and the handlers, without the prefix. The router mutates the copy. */
 const toRouterRequest = ({ method, url, headers, body }: Request, path: string): IRequest =>

@@ -1,5 +1,6 @@
 /** Checks whether the isolate can allow or reject a cost under one rule by itself, or has to ask the client's owner. */
 import { getMaxLimit } from "../rules/bounds/capacity.ts";
+import { LIMIT_MAX } from "../rules/parsing/rule-schema.ts";
 import type { EpochMs } from "../time.ts";
 import type { ListedClients } from "./bans/listed-clients.ts";
 import type { Client } from "./clients/client.ts";
@@ -43,6 +44,10 @@ export function checkCost(
 ): LocalVerdict {
   const floor = clients.table.floor(slot, now);
   const { rule } = limits;
+  // Such a cost has been capped, or its size is unknown. It must not be counted, even without a limit.
+  if (cost > LIMIT_MAX) {
+    return "denied";
+  }
 
   if (client !== undefined) {
     const { lease } = client;

@@ -13,6 +13,7 @@
 
 import * as v from "valibot";
 import { LIMIT_TIMES_WINDOW_MAX } from "../rules/parsing/rule-schema.ts";
+import { isUnlimited } from "../unlimited.ts";
 import { count } from "./fields.ts";
 
 /** A limit per window, and the largest cost that fits at once. They differ only for a token bucket. Both may be 0. */
@@ -75,7 +76,10 @@ export function withLimit<Rule extends LimitFields>(
   if (rule.burst === undefined) {
     return limited;
   }
-  const scaled = rule.burst === 0 ? limit : Math.round((rule.burstRatio ?? rule.burst / rule.limit) * limit);
+  const scaled =
+    rule.burst === 0 || isUnlimited(limit)
+      ? limit
+      : Math.round((rule.burstRatio ?? rule.burst / rule.limit) * limit);
   const burstMax = Math.max(limit, Math.floor(LIMIT_TIMES_WINDOW_MAX / windowMs));
   return { ...limited, burst: Math.max(1, Math.min(scaled, burstMax)) };
 }

@@ -43,7 +43,7 @@ export interface BlockEntry<Name extends string = string> {
 /** A limit that was set for one client. */
 export interface OverrideEntry<Name extends string = string> extends BlockEntry<Name> {
   /** The limit of an override. A ban lacks this field. */
-  readonly limit: number;
+  readonly limit: number | "unlimited";
 }
 
 export interface BlockPage<Name extends string = string> {
@@ -139,7 +139,7 @@ export interface ImportedBlock extends Partial<Omit<BlockEntry, "until">> {
 }
 
 export interface ImportedOverride extends ImportedBlock {
-  readonly limit: number;
+  readonly limit: number | "unlimited";
 }
 
 export interface ImportRequest {

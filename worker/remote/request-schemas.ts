@@ -103,7 +103,7 @@ export const blockSchema = v.strictObject({
   reason,
 });
 export const overrideSchema = v.strictObject({
-  limit: integerUpTo(COUNT_MAX, 0),
+  limit: v.union([integerUpTo(COUNT_MAX, 0), v.literal("unlimited")]),
   seconds: secondsUpTo(OVERRIDE_SECONDS_MAX),
   reason,
 });

@@ -22,6 +22,8 @@ export interface RuleQuota {
    * and absent if the key has none.
    */
   readonly credits?: number;
+  /** Set if the key's plan or override is `"unlimited"`. `limit` and `remaining` are then `Infinity`, and `null` in JSON. */
+  readonly unlimited?: true;
   /** When the quota resets, as Unix time in milliseconds. */
   readonly reset: number;
   /** @deprecated Use `reset`. */
@@ -50,6 +52,8 @@ export interface LimitDecision {
    * and absent if the key has none.
    */
   readonly credits?: number;
+  /** Set if the key's plan or override is `"unlimited"`. `limit` and `remaining` are then `Infinity`, and `null` in JSON. */
+  readonly unlimited?: true;
   /** When the quota resets, as Unix time in milliseconds. */
   readonly reset: number;
   /** Seconds until a retry may succeed. It is 0 if the request is allowed, or if waiting does not help. */

@@ -90,7 +90,7 @@ export class AccountsApi {
   }
 
   /** @param limit only the service binding accepts it */
-  async charge(input: unknown, limit?: number | null): Promise<AdjustmentDecision> {
+  async charge(input: unknown, limit?: number | "unlimited" | null): Promise<AdjustmentDecision> {
     const { idempotencyKey, ...request } = parseCharge(input);
     const [{ rule }] = this.#scope.rules.listByName(request.rule);
     const call = { ...request, ...parseBindingOptions(rule, { limit }) };

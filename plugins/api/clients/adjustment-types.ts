@@ -14,7 +14,7 @@ export interface ChargeRequest extends Omit<AdjustmentRequest, "who"> {
   /** The cost of the work. A fraction is rounded up. */
   readonly cost: number;
   /** The limit for this call, which takes precedence over the plan's. */
-  readonly limit?: number | null | undefined;
+  readonly limit?: number | "unlimited" | null | undefined;
 }
 
 export interface TopUpRequest extends AdjustmentRequest {

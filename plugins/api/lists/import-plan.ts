@@ -31,7 +31,7 @@ import {
 } from "../../../worker/operations/commands/ineffective-commands.ts";
 import { Counter, lookUp } from "../../../worker/operations/counter.ts";
 import { BLOCK_SECONDS_MAX, OVERRIDE_SECONDS_MAX } from "../../../worker/operations/request-bounds.ts";
-import { parseInput } from "../../../worker/remote/limit-request.ts";
+import { OVERRIDE_LIMIT, parseInput } from "../../../worker/remote/limit-request.ts";
 import { parseDate } from "../../common/dates.ts";
 import { listEarlierSecrets } from "../../usage/earlier-secrets.ts";
 import type { Target } from "./credit-import.ts";
@@ -55,6 +55,7 @@ export const EXPECTED: Readonly<Record<string, string>> = {
   overrides: `a list of at most ${IMPORT_ENTRIES_MAX} entries`,
   credits: `a list of at most ${IMPORT_ENTRIES_MAX} entries`,
   lots: 'a list of objects with a positive "amount" and "until", as in an export',
+  limit: OVERRIDE_LIMIT,
   owed: "an integer of at least 0",
   cursor: "a string or null",
   confirm: "true or false",

@@ -15,7 +15,7 @@ import type { Importer } from "./import-jobs.ts";
 import type { blockEntrySchema } from "./list-schemas.ts";
 import { isEarlierHashId } from "./previous-hashes.ts";
 
-export type Entry = v.InferOutput<typeof blockEntrySchema> & { readonly limit?: number };
+export type Entry = v.InferOutput<typeof blockEntrySchema> & { readonly limit?: number | "unlimited" };
 
 /**
  * Returns the counters that an entry applies to, and its key under each. An entry from this deployment names

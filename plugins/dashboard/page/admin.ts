@@ -11,6 +11,7 @@ import type {
 } from "../../../shared/protocol/dashboard-stream.ts";
 import { WHOLE_SITE } from "../../../shared/rules/lists/site-bans.ts";
 import { LIMIT_MAX, LIMIT_TIMES_WINDOW_MAX } from "../../../shared/rules/parsing/rule-schema.ts";
+import { reviveUnlimited } from "../../../shared/unlimited.ts";
 import type { SelectedClient } from "./clients/selected-client.ts";
 
 /** The base URL and the token of the API. */
@@ -211,8 +212,11 @@ export const fetchHistory = async <T>(
   access: ApiAccess,
   query: string,
 ): Promise<Readonly<Record<string, T>>> =>
-  ((await (await fetchRoute(access, `history?${query}`)).json()) as { readonly regions: Record<string, T> })
-    .regions;
+  (
+    JSON.parse(await (await fetchRoute(access, `history?${query}`)).text(), reviveUnlimited) as {
+      readonly regions: Record<string, T>;
+    }
+  ).regions;
 
 /** Calls a `GET` route of the API. Rejects with the message of an error response. */
 export async function fetchRoute({ base, token }: ApiAccess, route: string): Promise<Response> {
@@ -232,7 +236,7 @@ export async function fetchJson(url: string, init: RequestInit = {}): Promise<un
 async function readJson(response: Response): Promise<unknown> {
   const text = await response.text();
   if (response.ok) {
-    return JSON.parse(text);
+    return JSON.parse(text, reviveUnlimited);
   }
   throw new Error(parseErrorDetail(text) ?? `the Worker responded with ${response.status}`);
 }

@@ -1,10 +1,13 @@
 /** Formats numbers and times for display. */
 
+import { isUnlimited } from "../../../shared/unlimited.ts";
+
 const integerFormat = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const compactFormat = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 1 });
 
 /** `12,345`. */
-export const formatCount = (value: number): string => integerFormat.format(value);
+export const formatCount = (value: number): string =>
+  isUnlimited(value) ? "unlimited" : integerFormat.format(value);
 /** `1 client`, `2,000 clients`. */
 export const pluralize = (count: number, noun: string): string =>
   `${formatCount(count)} ${noun}${count === 1 ? "" : "s"}`;

@@ -18,6 +18,7 @@ import type { StatedLimit } from "../../protocol/messages.ts";
 import { getMaxLimit } from "../../rules/bounds/capacity.ts";
 import type { DurationMs } from "../../time.ts";
 import { after, durationMs, type EpochMs, later, NEVER } from "../../time.ts";
+import { UNLIMITED } from "../../unlimited.ts";
 import { type Account, getBannedUntil, type Override } from "../account.ts";
 import { inspectAccount, peek } from "../account-status.ts";
 import { type AnnouncementTriggers, announceIfNeeded } from "../announcements.ts";
@@ -572,6 +573,6 @@ function validateOverride(
   { limit, until }: Override,
   now: EpochMs,
 ): CommandRefusal | undefined {
-  const isTooLarge = limit > getMaxLimit(policy, policy.grid.lengthMs);
+  const isTooLarge = limit !== UNLIMITED && limit > getMaxLimit(policy, policy.grid.lengthMs);
   return validateEndTime(until, OVERRIDE_MAX, now) ?? (isTooLarge ? "limit-too-large" : undefined);
 }

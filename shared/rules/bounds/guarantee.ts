@@ -1,9 +1,11 @@
 /** Describes a rule's guarantee as text. `bound.ts` has the formulas. */
+
 import { describeEviction, NO_OVERSHOOT } from "../../algorithms/definition.ts";
 import { ALGORITHMS, BOUND_DESCRIPTIONS } from "../../algorithms/table.ts";
 import { unreachable } from "../../assert.ts";
 import { formatCount } from "../../denial-text.ts";
 import { durationMs, formatDuration } from "../../time.ts";
+import { isUnlimited } from "../../unlimited.ts";
 import type { Rule } from "../rule.ts";
 import { getLocalAllowance } from "./bound.ts";
 import { getCapacity } from "./capacity.ts";
@@ -108,6 +110,9 @@ function describeFailureMode({ onFailure, algorithm, limit, burst, window }: Gua
 
 /** Describes the rule's guarantee in one sentence. */
 export function explainBound(rule: GuaranteeFields): string {
+  if (isUnlimited(rule.limit)) {
+    return `unlimited; requests are still counted${rule.onFailure === "closed" ? `; ${describeFailureMode(rule)}` : ""}.`;
+  }
   const shadow = rule.mode === "shadow" ? "mode = shadow: rejects no requests; if enforced: " : "";
   return `${shadow}${[...describeLimit(rule), ...describeLeases(rule), ...describeBans(rule), describeFailureMode(rule)].join("; ")}.`;
 }

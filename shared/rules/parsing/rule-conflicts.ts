@@ -17,6 +17,7 @@ import {
 } from "../../algorithms/table.ts";
 import { quote } from "../../quote.ts";
 import { formatDuration } from "../../time.ts";
+import { isUnlimited } from "../../unlimited.ts";
 import { getCapacity } from "../bounds/capacity.ts";
 import { getAutoThresholdAndGrace, getDefaultThreshold, MIN_ISOLATE_ESTIMATE } from "../bounds/threshold.ts";
 import { DEBT_FACTOR_MAX } from "../costs/response-cost.ts";
@@ -77,7 +78,7 @@ function checkBucketSizes({ get, report, burst, window, definition }: Subject): 
       return;
     }
     const max = Math.floor(LIMIT_TIMES_WINDOW_MAX / length);
-    if (size > max) {
+    if (size > max && !isUnlimited(size)) {
       report(
         at,
         size,

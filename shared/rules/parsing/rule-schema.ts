@@ -12,6 +12,7 @@ import {
 import { parseKeyPart } from "../../request/key-parts.ts";
 import { isTable } from "../../table.ts";
 import { type DurationMs, durationMs, parseDuration, UNIT_MS } from "../../time.ts";
+import { decodeLimit } from "../../unlimited.ts";
 import { parseIpRange } from "../lists/ip-ranges.ts";
 import { findPatternError } from "../matching/path-pattern.ts";
 import { isPattern, parseValuePattern } from "../matching/value-pattern.ts";
@@ -305,12 +306,17 @@ export function parseHeaderEntry(raw: string): { readonly name: string; readonly
 
 export const limitSchema = integer(0, LIMIT_MAX);
 
+export const planLimitSchema = v.pipe(
+  v.union([limitSchema, v.literal("unlimited")]),
+  v.transform(decodeLimit),
+);
+
 type Plans = Readonly<Record<string, number>>;
 
 /** Plans whose names are patterns, in the form of value-pattern.ts. */
 export const patternPlansSchema = record(
   v.pipe(v.string(), v.transform(parseValuePattern), v.check(isPattern), jsonSchema(containsWildcard)),
-  () => limitSchema,
+  () => planLimitSchema,
 );
 
 /**
@@ -326,7 +332,7 @@ export const plansSchema = (fields: {
       if (name === PLAN_SELECTOR_FIELD) {
         return fields.by;
       }
-      return name === PLAN_PATTERNS_FIELD ? fields.like.wrapped : limitSchema;
+      return name === PLAN_PATTERNS_FIELD ? fields.like.wrapped : planLimitSchema;
     }),
     v.check(({ by }) => by !== undefined),
     v.transform(({ by, like, ...exactPlans }) => {

@@ -151,9 +151,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   {
     name: "a bucket's burst does not follow a limit from code",
     seed: 3,
-    edits: [
-      edit("protocol/limit.ts", "rule.burst === 0 ? limit :", "rule.burstRatio !== undefined ? limit :"),
-    ],
+    edits: [edit("protocol/limit.ts", "rule.burst === 0 ||", "rule.burstRatio !== undefined ||")],
     caughtBy: ["limit-no-false-rejections", "escalation", "fallback"],
     ...NO_FAULTS,
   },

@@ -12,6 +12,7 @@ import { toRecordedCost } from "../../../shared/rules/costs/cost.ts";
 import type { CountedRequest } from "../../../shared/rules/keys/request-key.ts";
 import type { RuleSet } from "../../../shared/rules/rule-set.ts";
 import type { EpochMs } from "../../../shared/time.ts";
+import { showLimit, showRemaining } from "../../../shared/unlimited.ts";
 import type { OutboxChannel } from "../hub/outbox.ts";
 import { writeLog } from "../log.ts";
 import type { WaitUntilContext } from "../owners/wait-until.ts";
@@ -209,7 +210,12 @@ function buildDecisionEvent(
     how,
     quotas: Object.freeze(
       quotas.map(({ rule: { name }, limit, remaining, resetAt }) =>
-        Object.freeze({ rule: name, limit, remaining: Math.max(0, Math.floor(remaining)), resetAt }),
+        Object.freeze({
+          rule: name,
+          limit: showLimit(limit),
+          remaining: showRemaining(limit, remaining),
+          resetAt,
+        }),
       ),
     ),
     request: attributes && Object.freeze({ method: attributes.method, path: attributes.pathname }),

@@ -5,6 +5,7 @@ import type { DecisionSource } from "../../../shared/isolate/decision-source.ts"
 export interface ObservedQuota {
   /** The rule's name. */
   readonly rule: string;
+  /** `Infinity` under an unlimited plan or override, like `remaining`. */
   readonly limit: number;
   readonly remaining: number;
   /** When quota becomes available again, as Unix time in milliseconds. */

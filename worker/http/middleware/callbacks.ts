@@ -3,6 +3,7 @@
  * consequence is a log line. The exceptions are a callback that a client has made fail with an oversized body, and a cost
  * function under a rule that fails closed.
  */
+
 import { withTimeout } from "../../../platform/timer.ts";
 import { EXPECTED_ANCHOR, parseAnchor } from "../../../shared/anchor.ts";
 import type { ClientCalendar } from "../../../shared/calendar.ts";
@@ -10,6 +11,7 @@ import { quote } from "../../../shared/quote.ts";
 import { shortenKeyValue } from "../../../shared/request/shorten-key.ts";
 import { getMaxReplacementLimit } from "../../../shared/rules/bounds/capacity.ts";
 import { getConfiguredName, type Rule } from "../../../shared/rules/rule.ts";
+import { type Limit, UNLIMITED } from "../../../shared/unlimited.ts";
 import { describeCountableLimits, isCountableLimit } from "../../engine/countable-limit.ts";
 import {
   type CustomKey,
@@ -107,10 +109,10 @@ const PLAN: Expected<string | null> = {
   isValid: (value) => value === null || typeof value === "string",
 };
 
-const LIMIT: Expected<number | null> = {
+const LIMIT: Expected<Limit | null> = {
   text: "a number or undefined",
   convert: toNumber,
-  isValid: (value) => value === null || typeof value === "number",
+  isValid: (value) => value === null || value === "unlimited" || typeof value === "number",
 };
 
 /** `#checkAnchor` validates it. */
@@ -277,7 +279,7 @@ export class RequestCallbacks {
 
   #invokeLimit(rule: Rule): number | null | undefined | Promise<number | null | undefined> {
     return andThen(this.#invokeOptional(rule, "limit", LIMIT), (limit) =>
-      typeof limit === "number" ? this.#checkLimit(limit, rule) : limit,
+      limit == null ? limit : this.#checkLimit(limit, rule),
     );
   }
 
@@ -315,7 +317,10 @@ export class RequestCallbacks {
    * number that is too high becomes the highest limit of the rule, because the rule's own limit would reject a customer who
    * has paid for more.
    */
-  #checkLimit(limit: number, rule: Rule): number | undefined {
+  #checkLimit(limit: Limit, rule: Rule): number | undefined {
+    if (limit === "unlimited") {
+      return UNLIMITED;
+    }
     if (isCountableLimit(limit, rule)) {
       return limit;
     }

@@ -94,7 +94,7 @@ export interface RuleCallbacks<
     | ((
         context: Context,
         info: CallbackInfo<Name, Env>,
-      ) => MaybePromise<number | bigint | `${number}` | null | undefined>)
+      ) => MaybePromise<number | bigint | `${number}` | "unlimited" | null | undefined>)
     | undefined;
   /**
    * Returns the request's cost, which must be above 0 and is rounded up. With `costAfter`, this much is reserved

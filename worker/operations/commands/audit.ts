@@ -17,7 +17,7 @@ export interface ManualChange {
   readonly seconds?: number;
   /** Set instead of `seconds` for a permanent block or override. */
   readonly forever?: true;
-  readonly limit?: number | null;
+  readonly limit?: number | "unlimited" | null;
   /** The number of a top-up, a set count or a refund. */
   readonly amount?: number;
   /** For a bulk change: how many clients it reached. `key` then describes what they have in common. */

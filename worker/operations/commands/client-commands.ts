@@ -10,6 +10,7 @@ import type { FoundBan } from "../../../shared/rules/lists/network-table.ts";
 import { SITE_VERSION, WHOLE_SITE } from "../../../shared/rules/lists/site-bans.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { formatDuration } from "../../../shared/time.ts";
+import { UNLIMITED } from "../../../shared/unlimited.ts";
 import { BadRequest, Unavailable } from "../../engine/errors.ts";
 import { callOwner } from "../../engine/owners/command.ts";
 import type { RuleHandle } from "../../engine/rule-handle.ts";
@@ -586,7 +587,7 @@ async function sendToCounter(
  * applies it.
  */
 export function assertOverrideFits(rule: Rule, action: CommandAction): void {
-  if (action.kind !== "override" || action.limit === null) {
+  if (action.kind !== "override" || action.limit === null || action.limit === UNLIMITED) {
     return;
   }
 

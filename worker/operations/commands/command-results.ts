@@ -1,4 +1,5 @@
 /** What the commands on a client, a network and the whole site share: their orders, and how they describe a result. */
+
 import { FOREVER } from "../../../shared/forever.ts";
 import type { CommandAction, CommandResult } from "../../../shared/protocol/commands.ts";
 import type { CounterLink } from "../../../shared/protocol/counter-link.ts";
@@ -6,6 +7,7 @@ import type { KeyHash } from "../../../shared/protocol/policy.ts";
 import type { FoundBan } from "../../../shared/rules/lists/network-table.ts";
 import { getCapacity, type Rule } from "../../../shared/rules/rule.ts";
 import { type EpochMs, epochMs } from "../../../shared/time.ts";
+import { decodeLimit, type Limit } from "../../../shared/unlimited.ts";
 import { getOwnerReason } from "../../engine/owners/verdict.ts";
 import type { Call } from "../call.ts";
 import { buildOutcome, type CallOutcome, readAccount } from "../outcome.ts";
@@ -24,7 +26,7 @@ export type ClientCommand =
     })
   | {
       readonly kind: "override";
-      readonly limit: number;
+      readonly limit: Limit;
       readonly seconds: Seconds;
       readonly reason?: string | null | undefined;
     }
@@ -142,7 +144,7 @@ const toEnd = (seconds: Seconds): EpochMs =>
   seconds === "forever" ? FOREVER : epochMs(Date.now() + Math.round(1_000 * seconds));
 
 /** A command states a limit of 0 with the flag `none`. */
-export const toOverrideLimit = (limit: number): { readonly limit: number; readonly none?: true } => ({
-  limit: Math.max(1, limit),
+export const toOverrideLimit = (limit: Limit): { readonly limit: number; readonly none?: true } => ({
+  limit: Math.max(1, decodeLimit(limit)),
   ...(limit === 0 && { none: true }),
 });

@@ -22,6 +22,7 @@ import {
   SITE_VERSION,
   WHOLE_SITE,
 } from "../../../shared/rules/lists/site-bans.ts";
+import { encodeLimit } from "../../../shared/unlimited.ts";
 import { BadRequest } from "../../engine/errors.ts";
 import { callWithTimeout } from "../../engine/owners/command.ts";
 import type { RuleHandle } from "../../engine/rule-handle.ts";
@@ -137,7 +138,7 @@ export function toListEntry({ counters, rules }: ListSource, entry: StoredEntry)
     ...(network && !isHashed && { network }),
     hash,
     hashId: stamp?.hashId ?? counter?.hashId ?? null,
-    ...(limit !== undefined && { limit }),
+    ...(limit !== undefined && { limit: encodeLimit(limit) }),
     until: isForever(until) ? "forever" : until,
     by: stamp?.by ?? null,
     who: stamp?.who ?? null,

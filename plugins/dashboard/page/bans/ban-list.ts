@@ -4,6 +4,7 @@ import { FOREVER } from "../../../../shared/forever.ts";
 import type { CommonAttributes } from "../../../../shared/protocol/bulk-change.ts";
 import { type BlockEntry, type ListName, PAGE_SIZE_MAX } from "../../../../shared/protocol/list-entries.ts";
 import { WHOLE_SITE } from "../../../../shared/rules/lists/site-bans.ts";
+import { reviveUnlimited } from "../../../../shared/unlimited.ts";
 import type { ActiveManualChange } from "../../logic/global-view.ts";
 import { type ApiAccess, fetchRoute } from "../admin.ts";
 import { listDenialPeriods } from "../clients/denial-history.ts";
@@ -57,7 +58,10 @@ export async function fetchList(
       ...(cursor && { cursor }),
     });
     const response = await fetchRoute(access, `${name}?${query}`);
-    const body = (await response.json()) as Record<ListName, readonly ListEntry[]> & {
+    const body = JSON.parse(await response.text(), reviveUnlimited) as Record<
+      ListName,
+      readonly ListEntry[]
+    > & {
       cursor: string | null;
     };
     for (const row of body[name].map(fromEntry)) {
