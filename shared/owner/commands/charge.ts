@@ -10,7 +10,7 @@ import { LIMIT_MAX } from "../../rules/parsing/rule-schema.ts";
 import { type EpochMs, later } from "../../time.ts";
 import type { Account } from "../account.ts";
 import { inspectAccount } from "../account-status.ts";
-import { chargeCredits, isSpendingCreditsEarly } from "../credits/credits.ts";
+import { chargeAvailableCredits, chargeCredits, isSpendingCreditsEarly } from "../credits/credits.ts";
 import { advanceAccount, chargeAccount } from "../quota/charges.ts";
 import { countUsage, getQuota } from "../quota/quota.ts";
 
@@ -22,9 +22,10 @@ export const validateCharge = (account: Account, cost: number, now: EpochMs): Co
 
 export function applyCharge(account: Account, cost: number, now: EpochMs): void {
   advanceAccount(account, now);
+  chargeCredits(account, now);
   // A reset forgives the usage of its own millisecond, but not a charge that follows it.
   chargeAccount(account, { at: later(now, account.forgivenUntil), cost }, now, false);
-  chargeCredits(account, now);
+  chargeAvailableCredits(account, now);
 }
 
 /** Revokes the leases if a charge has taken their quota. Returns true if that has to be announced. */

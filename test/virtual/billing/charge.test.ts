@@ -69,6 +69,19 @@ describe("a charge", () => {
     expect(await code("peek", rule, "bob")).toMatchObject({ remaining: 120 });
   });
 
+  it("leaves no debt for the credits that a reservation holds", async () => {
+    await code("topUp", "api", "ann", 10, { carryOver: true });
+    const { receipt } = await code("reserve", "api", "ann", { cost: 110 });
+
+    await code("charge", "api", "ann", 25);
+    await code("settle", receipt);
+
+    expect(await code("topUp", "api", "ann", 5, { carryOver: true })).toMatchObject({
+      used: 135,
+      credits: 5,
+    });
+  });
+
   it("leaves a negative balance under a limit of 0", async () => {
     await code("topUp", "api", "ann", 10, { carryOver: true, plan: "prepaid" });
     expect(await code("charge", "api", "ann", 25)).toMatchObject({ success: true, credits: -15 });
