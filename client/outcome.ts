@@ -132,6 +132,9 @@ export type Blocked =
     }
   | Failed;
 
+/** The result of `forget`. `complete` is false if some data may remain, for example because the rule's key has more parts. */
+export type Forgotten = { readonly kind: "done"; readonly complete: boolean } | Failed;
+
 /** The result of `unban`. `found` is false if the key was not banned. */
 export type Unbanned = { readonly kind: "done"; readonly found: boolean; readonly warning?: string } | Failed;
 

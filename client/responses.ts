@@ -8,6 +8,7 @@ import type {
   Blocked,
   Denied,
   Failed,
+  Forgotten,
   Outcome,
   Quota,
   Settled,
@@ -115,6 +116,13 @@ export function parseUnbanned(body: unknown): Unbanned {
   return typeof found === "boolean"
     ? { kind: "done", found, ...readWarning(body) }
     : createFailure("server", "the response has no result of the unban");
+}
+
+export function parseForgotten(body: unknown): Forgotten {
+  const complete = isObject(body) ? body.complete : undefined;
+  return typeof complete === "boolean"
+    ? { kind: "done", complete }
+    : createFailure("server", "the response has no result of the erasure");
 }
 
 export function parseAdjusted(body: unknown): Adjusted | Failed {

@@ -1,5 +1,6 @@
 /** The isolate half of the accuracy plug-in. It sends the requests of 1 % of the clients to each rule's auditor. */
 
+import { getAuditorName } from "../../shared/rules/ids/owner-name.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import type { BuiltInPlugin } from "../../worker/engine/hooks/plugin.ts";
 import type { IsolateHooks, IsolateHost, PluginDefinition } from "../../worker/engine/hooks/plugin-hooks.ts";
@@ -8,7 +9,6 @@ import { createSender } from "../common/channel-sender.ts";
 import { buildAuditEvent } from "./logic/audit-event.ts";
 import { AuditSelection } from "./logic/audit-selection.ts";
 import { Observations } from "./logic/observations.ts";
-import { getAuditorName } from "./logic/report.ts";
 import { createObservationTopic, type ObservationMessage } from "./logic/topic.ts";
 
 function attach({ env, isolate, clients: { rules }, secrets }: IsolateHost): IsolateHooks {

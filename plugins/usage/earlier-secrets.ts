@@ -4,25 +4,13 @@
  * That key comes from the caller, or from a record's label under `KEY_DISPLAY = "plain"`.
  */
 
-import { getTagDigits } from "../../shared/keys/key.ts";
+import { getTagDigits, type KeyMessage } from "../../shared/keys/key.ts";
 import type { UsageQuery, UsageReply, UsageResultRow } from "../../shared/protocol/usage-query.ts";
 import { resolveLookupKey, resolveSuppliedKey } from "../../shared/rules/keys/supplied-key.ts";
-import { Unavailable } from "../../worker/engine/errors.ts";
+import { listEarlierSecrets } from "../../worker/engine/earlier-secrets.ts";
 import type { UsageRecorder } from "../../worker/engine/hooks/plugin-hooks.ts";
 import type { RuleHandle } from "../../worker/engine/rule-handle.ts";
 import { createUsageHasher } from "./hasher.ts";
-
-/**
- * Returns the hash keys of the earlier secrets. Throws `Unavailable` if KEY_SECRET_PREVIOUS could not be read,
- * because a report or an erasure would silently miss a part.
- */
-export function listEarlierSecrets({ limiter }: RuleHandle): readonly Uint32Array[] {
-  const { earlier, previousProblem } = limiter.secrets;
-  if (previousProblem !== undefined) {
-    throw new Unavailable(previousProblem);
-  }
-  return earlier.map(({ keys }) => keys);
-}
 
 /**
  * Lists the keys under which collectors may store a client's usage. The current one comes first. An empty text has none.
@@ -30,16 +18,17 @@ export function listEarlierSecrets({ limiter }: RuleHandle): readonly Uint32Arra
  * @param text the client, in the form of `resolveLookupKey` or `resolveSuppliedKey`
  */
 export function listUsageKeys(handle: RuleHandle, text: string): readonly string[] {
-  const { limiter, index, extractor, rule } = handle;
+  const { extractor } = handle;
   const found = resolveLookupKey(extractor, text) ?? resolveSuppliedKey(extractor, text);
-  if (found === undefined) {
-    return [];
-  }
+  return found === undefined ? [] : hashUsageKeys(handle, found.key);
+}
+
+/** Like `listUsageKeys`, for a key that is already resolved. */
+export function hashUsageKeys(handle: RuleHandle, key: KeyMessage): readonly string[] {
+  const { limiter, index, rule } = handle;
   return [
-    (limiter.plugins.usage as UsageRecorder).getUsageKey(index, found.key),
-    ...listEarlierSecrets(handle).map((secret) =>
-      getTagDigits(createUsageHasher(secret, rule).hash(found.key)),
-    ),
+    (limiter.plugins.usage as UsageRecorder).getUsageKey(index, key),
+    ...listEarlierSecrets(handle).map((secret) => getTagDigits(createUsageHasher(secret, rule).hash(key))),
   ];
 }
 

@@ -28,6 +28,7 @@ const ASYNC_METHODS: readonly (keyof OnecountLimiter)[] = [
   "listBlocks",
   "listOverrides",
   "usage",
+  "forget",
 ];
 
 const NO_LIMITER =

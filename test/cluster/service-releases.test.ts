@@ -35,6 +35,7 @@ const describeApplication = (root: string, limiter: string): WorkerSpec => ({
       "/login": limiter.protect(() => new Response("ok"), "login").fetch,
       "/users": limiter.protect((request) => new Response(request.runs + " run"), "users", { key }).fetch,
       "/ban": async (request) => Response.json(await limiter.block("users", getQuery(request, "key"), "1h")),
+      "/forget": () => limiter.forget("users", "ann").then(() => new Response("erased"), ({ message }) => new Response(message)),
       async "/batch"(request) {
         const calls = Array.from({ length: getQuery(request, "calls") }, () => limiter.limit("batch", request));
         const reasons = (await Promise.all(calls)).map(({ reason = "allowed" }) => reason);
@@ -91,6 +92,10 @@ describe.runIf(PREVIOUS)("beside version 0.10.0", { timeout: 60_000 }, () => {
       await send(worker, "/ban?key=eve");
       expect(await send(worker, "/users?key=eve", PREFLIGHT, "OPTIONS")).toBe(429);
     });
+  });
+
+  it("the new application learns that the old limiter cannot erase a key", async () => {
+    expect(await send("new-application", "/forget")).toBe(`the limiter's Worker has no method "forget"`);
   });
 
   it("the new application bounds a batch with large headers", async () => {

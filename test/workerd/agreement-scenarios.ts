@@ -4,10 +4,11 @@
  */
 import { expect } from "vitest";
 import type { Env } from "../../platform/env.ts";
-import { encodeReport, getAuditorName } from "../../plugins/accuracy/logic/report.ts";
+import { encodeReport } from "../../plugins/accuracy/logic/report.ts";
 import { toEpochHour } from "../../plugins/usage/logic/parts.ts";
 import type { createLimiter, RuleDefinition } from "../../presets/library.ts";
 import { encodeAnnouncements } from "../../shared/protocol/announcements.ts";
+import { getAuditorName } from "../../shared/rules/ids/owner-name.ts";
 import { durationMs, epochMs } from "../../shared/time.ts";
 import { connect, decodeFeedFrame } from "./black-box.ts";
 

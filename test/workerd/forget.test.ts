@@ -2,11 +2,12 @@
 import { evictDurableObject, runInDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { expect, it, onTestFinished, vi } from "vitest";
-import { getAuditorName } from "../../plugins/accuracy/logic/report.ts";
 import type { Report } from "../../plugins/metrics/logic/report.ts";
 import { toEpochHour } from "../../plugins/usage/logic/parts.ts";
+import { createLimiter } from "../../presets/library.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import type { UsageResultRow } from "../../shared/protocol/usage-query.ts";
+import { getAuditorName } from "../../shared/rules/ids/owner-name.ts";
 import { after, durationMs, epochMs } from "../../shared/time.ts";
 import { createRule, freshWorker } from "./fresh-worker.ts";
 import { buildReport, RULE } from "./reports.ts";
@@ -125,4 +126,18 @@ it("hubs erase the reasons of a client's bans that have ended", async () => {
   vi.useRealTimers();
   expect(await command("forget")).toMatchObject({ complete: true });
   await expect.poll(countRowsWithReason, { timeout: 20_000 }).toBe(0);
+});
+
+it("limiter.forget erases one rule's counter and credits, and keeps the same key under another rule", async () => {
+  const quota = { match: false, limit: 10, window: "month", usage: true } as const;
+  const limiter = createLimiter({ rules: { user: quota, team: quota } });
+  const id = crypto.randomUUID();
+  for (const rule of ["user", "team"] as const) {
+    await limiter.topUp(rule, id, 5, { carryOver: true });
+    await limiter.limit(rule, id, { cost: 3 });
+  }
+
+  expect(await limiter.forget("user", id)).toMatchObject({ complete: true, found: { rules: ["user"] } });
+  expect(await limiter.peek("user", id)).toMatchObject({ used: 0, limit: 10 });
+  expect(await limiter.peek("team", id)).toMatchObject({ used: 3, limit: 15, credits: 5 });
 });

@@ -169,6 +169,7 @@ it("a built-in plug-in whose hooks throw does not let requests pass", async () =
     record: fail,
     cut: fail,
     read: fail,
+    erase: fail,
   };
   const broken: PluginDefinition = {
     ...usage,

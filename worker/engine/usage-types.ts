@@ -26,6 +26,21 @@ export interface UsageOptions {
    * the report starts on the last billing day before `to`.
    */
   readonly to?: Time | undefined;
+  /**
+   * Adds `breakdown` to the result, with the usage of each hour, day or month of UTC. `"period"` stands for the key's own
+   * periods, of which a report can have 62.
+   */
+  readonly by?: "hour" | "day" | "month" | "period" | undefined;
+}
+
+/** What one key has used in one part of a report. The first and the last part end where the report does. */
+export interface UsageInterval {
+  /** As Unix time in milliseconds. */
+  readonly start: number;
+  /** The start of the next part, as Unix time in milliseconds. */
+  readonly end: number;
+  readonly allowed: number;
+  readonly rejected: number;
 }
 
 /** What one key has used in one period. */
@@ -50,4 +65,10 @@ export interface UsageResult {
   readonly final: boolean;
   /** Says where usage may be missing because of an outage. `final` is then false. The wording can change. */
   readonly incomplete?: string;
+  /**
+   * Only with `by`: the `start`, `end`, `allowed` and `rejected` of each interval that has begun, in order. An interval
+   * without usage has zeros. Usage that arrived after its period was final is shown when it happened, so bill by the
+   * total.
+   */
+  readonly breakdown?: readonly UsageInterval[];
 }

@@ -89,7 +89,11 @@ const clientFields = {
 
 export const clientSchema = v.strictObject(clientFields);
 export const keySchema = v.strictObject({ key: clientFields.key });
-export const forgetRequestSchema = v.strictObject({ key: clientFields.key, who: clientFields.who });
+export const forgetRequestSchema = v.strictObject({
+  key: clientFields.key,
+  rule: v.exactOptional(clientFields.rule),
+  who: clientFields.who,
+});
 
 const secondsUpTo = (max: number) => v.union([integerUpTo(max), v.literal("forever")]);
 /** It has no bounds, because `shortenReason` makes any text fit. */

@@ -31,6 +31,7 @@ const METHODS = [
   "listBlocks",
   "listOverrides",
   "usage",
+  "forget",
 ] as const satisfies readonly (keyof OnecountLimiter)[];
 
 type Method = (typeof METHODS)[number];

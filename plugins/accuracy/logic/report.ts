@@ -70,4 +70,3 @@ export const decodeReport = (bytes: unknown): Decoded<AccuracyReport> => decode(
  * Returns the name of the auditor's Durable Object. Owners' names begin with the rule's version, so they
  * never collide with it.
  */
-export const getAuditorName = (ruleVersion: string): string => `accuracy:${ruleVersion}`;

@@ -16,32 +16,24 @@ import {
 } from "../../../shared/rules/keys/supplied-key.ts";
 import { isWithinClient, parseNetwork } from "../../../shared/rules/lists/network.ts";
 import { WHOLE_SITE } from "../../../shared/rules/lists/site-bans.ts";
+import { listEarlierSecrets } from "../../../worker/engine/earlier-secrets.ts";
 import { BadRequest } from "../../../worker/engine/errors.ts";
 import { KEY_HASH_PATTERN } from "../../../worker/engine/owners/named-key.ts";
 import type { RuleHandle } from "../../../worker/engine/rule-handle.ts";
 import type { Scope } from "../../../worker/operations/call.ts";
-import { Counter, lookUp } from "../../../worker/operations/counter.ts";
-import { requireUsage } from "../../../worker/operations/reservation-usage.ts";
+import { lookUp } from "../../../worker/operations/counter.ts";
+import { auditErasure, eraseClient } from "../../../worker/operations/erasure/erase.ts";
+import type { ForgetResult } from "../../../worker/operations/erasure/erasure-types.ts";
+import { belongsToRule, planErasure } from "../../../worker/operations/erasure/targets.ts";
+import { parseForgetRequest } from "../../../worker/remote/limit-request.ts";
 import type { WorkerRules } from "../../../worker/setup/worker-rules.ts";
-import { listEarlierSecrets, listUsageKeys } from "../../usage/earlier-secrets.ts";
-import { eraseClients, type ForgetResult } from "../forget/forget.ts";
-import { addEarlierKeys, eraseInactiveEntries } from "../forget/forget-earlier.ts";
+import { findInactiveEntries } from "../forget/forget-earlier.ts";
 import { eraseBanReasons } from "../forget/forget-reasons.ts";
-import { findUnreached, type UnreachedRule } from "../forget/unreached.ts";
+import { assertNoCredits, canHaveCredits } from "../forget/paid-credits.ts";
+import { findUnreached } from "../forget/unreached.ts";
 import type { ListsApi } from "../lists/lists-api.ts";
 import { type AccountsApi, listAccounts } from "./accounts-api.ts";
 import { listCandidateKeys } from "./candidate-keys.ts";
-
-/** The most calls that `forget` makes for windows. The Free plan allows a request 1,000 calls in all. */
-const WINDOW_CALLS_MAX = 700;
-
-/** The response to `POST /v1/forget`. */
-export interface Erasure {
-  readonly found: ForgetResult;
-  /** False if some rules may still hold data of the client. */
-  readonly complete: boolean;
-  readonly unreached: readonly UnreachedRule[];
-}
 
 export class ClientSearch {
   readonly #scope: Scope;
@@ -158,74 +150,67 @@ export class ClientSearch {
     return [...new Map(keys.map((key) => [key.text, key])).values()];
   }
 
-  /** Erases a client under every rule where the text determines its keys, and names the other rules. */
-  async forget(text: string): Promise<Erasure> {
-    const { handles } = this.#host;
-    const isValid = (index: number): boolean => lookUp(handles[index] as RuleHandle, text) !== undefined;
-    const omitted = new Set(await this.#host.addAllWindows());
-    const clients = handles.map((handle) => {
-      const { rule } = handle;
+  /** Erases a client under the rule that the request names, or else under every rule. */
+  forget(input: unknown): Promise<ForgetResult> {
+    const { key, rule, who } = parseForgetRequest(input);
+    return auditErasure({ by: this.#scope.caller.by, who, rule }, this.#erase(key, rule));
+  }
+
+  /** Erases a client wherever the text determines its keys, and names the other rules. */
+  async #erase(text: string, onlyRule: string | undefined): Promise<ForgetResult> {
+    const crowded = await this.#host.addAllWindows();
+    const all = this.#host.handles;
+    const handles = all.filter(({ rule }) => onlyRule === undefined || belongsToRule(rule, onlyRule));
+    const listTexts = (handle: RuleHandle): readonly string[] => {
       // Only calls specify a window, and they are never preflights.
-      const prefixes = rule.baseRuleName === undefined ? PREFLIGHT_PREFIXES : [];
-      const texts = listCandidateKeys(handle, text).flatMap((candidate) => [
-        candidate,
-        ...prefixes.map((prefix) => prefix + candidate),
-      ]);
-      const keys = texts.flatMap((candidate) => lookUp(handle, candidate)?.named ?? []);
-      const usage = (rule.usage === true ? texts : []).flatMap((candidate) => {
-        requireUsage(handle);
-        return listUsageKeys(handle, candidate);
-      });
-      return {
-        rule,
-        keys,
-        usage: [...new Set(usage)],
-        resolved: this.#resolveKeys(handle, [text, ...texts]),
-      };
-    });
-    if (clients.every(({ keys }) => keys.length === 0)) {
+      const prefixes = handle.rule.baseRuleName === undefined ? ["", ...PREFLIGHT_PREFIXES] : [""];
+      return listCandidateKeys(handle, text).flatMap((key) => prefixes.map((prefix) => prefix + key));
+    };
+    const resolveKeys = (handle: RuleHandle) => this.#resolveKeys(handle, [text, ...listTexts(handle)]);
+    if (!all.some((handle) => listTexts(handle).some((key) => lookUp(handle, key)))) {
       throw new BadRequest(`key: ${quote(text)} is not a valid key under any rule`);
     }
-    for (const [index, client] of clients.entries()) {
-      // `limit` counts any text, also one that no request could have as its key.
-      if (!isValid(index)) {
-        client.keys.push(new Counter(handles[index] as RuleHandle, { key: text }).named);
-      }
-      client.keys = [...new Map(client.keys.map((key) => [key.hash, key])).values()];
-    }
-    const [first] = handles as [RuleHandle];
-    const earlier = listEarlierSecrets(first);
-    let windowCalls = 0;
-    const targets = clients.filter(({ rule: { sharesId, baseRuleName }, keys, usage }) => {
-      if (sharesId === true || baseRuleName === undefined) {
-        return sharesId !== true;
-      }
-      // Each key has an owner under each secret. The rule has an auditor, and four collectors if it records usage.
-      windowCalls += keys.length * (1 + earlier.length) + (usage.length > 0 ? 5 : 1);
-      if (windowCalls > WINDOW_CALLS_MAX) {
-        omitted.add(baseRuleName);
-      }
-      return windowCalls <= WINDOW_CALLS_MAX;
-    });
-    const inactive = await eraseInactiveEntries(
-      [first.limiter.secrets.keys, ...earlier],
-      this.#lists,
-      targets.flatMap(({ resolved }) => resolved),
+
+    const [first] = all as [RuleHandle];
+    const secrets = [first.limiter.secrets.keys, ...listEarlierSecrets(first)];
+    const names = new Set([onlyRule, ...handles.map(({ rule }) => rule.name)]);
+    const inactive = (await findInactiveEntries(secrets, this.#lists, all.flatMap(resolveKeys))).filter(
+      ({ rule }) => onlyRule === undefined || names.has(rule),
     );
-    const erased = await eraseClients(
+    // This throws for an unknown rule. A rule that was removed is known as long as it has entries.
+    if (onlyRule !== undefined && handles.length + inactive.length === 0) {
+      this.#scope.rules.listByName(onlyRule);
+    }
+
+    const plan = planErasure(handles, resolveKeys, (rule) =>
+      onlyRule === undefined && canHaveCredits(rule) ? 2 : 1,
+    );
+    if (onlyRule === undefined) {
+      await assertNoCredits(this.#env, this.#lists, plan.targets, inactive);
+    }
+
+    await Promise.all(
+      inactive.map((entry) => this.#lists.sendToOwner(entry, { kind: "reset", forget: true })),
+    );
+    const erased = await eraseClient(
       this.#env,
-      targets.map((target) => addEarlierKeys(target, target.resolved, earlier)),
+      plan,
       inactive.map(({ key }) => key),
     );
-    await eraseBanReasons(this.#scope, text);
-    const rules = new Set([...erased.rules, ...inactive.flatMap(({ rule }) => rule ?? [])]);
-    const found = { ...erased, rules: [...rules] };
-    // The hub's message misses this isolate if it is not connected yet.
-    for (const { plugins } of new Set(handles.map(({ limiter }) => limiter))) {
-      plugins.usage?.cut(Math.floor(Date.now()));
+    if (onlyRule === undefined) {
+      await eraseBanReasons(this.#scope, text);
     }
-    const ownRules = handles.map(({ rule }) => rule).filter(({ baseRuleName }) => baseRuleName === undefined);
-    const unreached = findUnreached(ownRules, text, isValid, omitted);
-    return { found, complete: unreached.length === 0, unreached };
+
+    const rules = new Set([...erased.rules, ...inactive.flatMap(({ rule }) => rule ?? [])]);
+    const ownHandles = handles.filter(({ rule }) => rule.baseRuleName === undefined);
+    const isValid = (index: number): boolean => lookUp(ownHandles[index] as RuleHandle, text) !== undefined;
+    const omitted = new Set([...crowded, ...plan.omitted]);
+    const unreached = findUnreached(
+      ownHandles.map(({ rule }) => rule),
+      text,
+      isValid,
+      omitted,
+    );
+    return { found: { ...erased, rules: [...rules] }, complete: unreached.length === 0, unreached };
   }
 }

@@ -5,28 +5,13 @@
 import { KeyHasher } from "../../../shared/keys/key.ts";
 import type { StoredEntry } from "../../../shared/protocol/list-entries.ts";
 import type { ResolvedKey } from "../../../shared/rules/keys/supplied-key.ts";
-import { parseKeyHash } from "../../../worker/engine/owners/named-key.ts";
 import type { ListsApi } from "../lists/lists-api.ts";
-import type { ErasureTarget } from "./forget.ts";
-
-/** Adds the hashes that the person's keys had under earlier secrets. */
-export function addEarlierKeys(
-  target: ErasureTarget,
-  resolved: readonly ResolvedKey[],
-  secrets: readonly Uint32Array[],
-): ErasureTarget {
-  const hashes = secrets.flatMap((secret) => {
-    const hasher = new KeyHasher(secret, target.rule.version);
-    return resolved.map(({ key }) => hasher.hash(key));
-  });
-  return { ...target, keys: [...target.keys, ...hashes.map(parseKeyHash)] };
-}
 
 /**
- * Erases the person's inactive bans and overrides, and returns them. A counter expires by itself, but a
+ * Finds the person's inactive bans, overrides and credits. A counter expires by itself, but a
  * permanent entry does not. An entry is recognized by its hash under one of the secrets, or by its label.
  */
-export async function eraseInactiveEntries(
+export async function findInactiveEntries(
   secrets: readonly Uint32Array[],
   lists: ListsApi,
   resolved: readonly ResolvedKey[],
@@ -50,7 +35,5 @@ export async function eraseInactiveEntries(
       }
     }
   }
-  const entries = [...found.values()];
-  await Promise.all(entries.map((entry) => lists.sendToOwner(entry, { kind: "reset", forget: true })));
-  return entries;
+  return [...found.values()];
 }

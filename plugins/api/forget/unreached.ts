@@ -4,13 +4,7 @@
  */
 import { looksLikeIpAddress, looksLikeRequestKey } from "../../../shared/request/key-text.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
-
-/** A rule that may still hold data of the client. */
-export interface UnreachedRule {
-  readonly rule: string;
-  /** The parts of the rule's key. A call that names exactly these erases that one key. */
-  readonly key: readonly string[];
-}
+import type { UnreachedRule } from "../../../worker/operations/erasure/erasure-types.ts";
 
 /**
  * @param text a bare value, or named parts such as `ip=203.0.113.9&path=/a`

@@ -12,12 +12,12 @@ import {
   SITE_VERSION,
   WHOLE_SITE,
 } from "../../../shared/rules/lists/site-bans.ts";
+import { listEarlierSecrets } from "../../../worker/engine/earlier-secrets.ts";
 import type { RuleHandle } from "../../../worker/engine/rule-handle.ts";
 import { parseAddress } from "../../../worker/operations/bans/site-commands.ts";
 import { lookUp } from "../../../worker/operations/counter.ts";
 import { KEY_TEXT_MAX } from "../../../worker/operations/request-bounds.ts";
 import type { RuleLookup } from "../../../worker/operations/rule-names.ts";
-import { listEarlierSecrets } from "../../usage/earlier-secrets.ts";
 import { listCandidateKeys } from "../clients/candidate-keys.ts";
 
 /** Returns no hashes for a rule that no longer exists. */

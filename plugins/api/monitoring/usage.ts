@@ -1,12 +1,17 @@
 /** Parses the time range of a usage query, and builds the report for `by=period`. */
 import { toIsoTime } from "../../../platform/iso-time.ts";
-import { getCalendarWindow } from "../../../shared/calendar.ts";
 import { quote } from "../../../shared/quote.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
-import { type EpochMs, earlier, epochMs } from "../../../shared/time.ts";
+import { epochMs } from "../../../shared/time.ts";
 import { BadRequest } from "../../../worker/engine/errors.ts";
 import { HOUR_MS, toEpochHour, USAGE_RESULT_ROWS_MAX } from "../../usage/logic/parts.ts";
-import { fetchRangeUsage, parseQueryTime, resolveRange, type UsageSource } from "../../usage/periods.ts";
+import {
+  fetchRangeUsage,
+  parseQueryTime,
+  resolveRange,
+  splitRange,
+  type UsageSource,
+} from "../../usage/periods.ts";
 import { fetchUsageReport, formatTime, type Period } from "../../usage/report.ts";
 import type { ClientUsage, UsageReport } from "../../usage/report-types.ts";
 import { checkQueryParameters, parsePeriodQuery } from "../http/query-schemas.ts";
@@ -15,9 +20,6 @@ type UsageParameters = Readonly<Record<string, unknown>>;
 
 /** This is longer than the collectors' retention period. */
 const HOURS_MAX = 401 * 24;
-
-/** The maximum number of periods under `by=period`. Each takes up to six calls to collectors. */
-const PERIODS_MAX = 62;
 
 export function fetchUsage(source: UsageSource, rule: Rule, query: UsageParameters): Promise<UsageReport> {
   // The query may also be the body of a POST request, or an argument of the service binding.
@@ -47,23 +49,20 @@ async function fetchUsageByPeriod(
     throw new BadRequest('key: expected the client that has this "anchor", got nothing');
   }
   const options = { ...query, anchor: toTime(query.anchor) };
-  const { calendar, start, end } = resolveRange(rule, options, epochMs(Date.now()));
-  const periods: [start: EpochMs, end: EpochMs][] = [];
-  for (let next = start; next < end; ) {
-    if (periods.length === PERIODS_MAX) {
-      throw new BadRequest(`the report has more than ${PERIODS_MAX} periods; choose a shorter range`);
-    }
-    const periodEnd = earlier(end, getCalendarWindow(calendar, next).end);
-    periods.push([next, periodEnd]);
-    next = periodEnd;
-  }
+  const range = resolveRange(rule, options, epochMs(Date.now()));
+  const periods = splitRange(range);
   let usage: readonly ClientUsage[] = [];
   let differs: string[] | null = [];
   let pending = 0;
   // One period at a time, so that the size is checked before the rows of all periods are in memory.
   for (const [periodStart, periodEnd] of periods) {
-    const { clients, agreement, ...range } = await fetchRangeUsage(source, rule.name, periodStart, periodEnd);
-    pending = Math.max(pending, range.pending);
+    const { clients, agreement, ...period } = await fetchRangeUsage(
+      source,
+      rule.name,
+      periodStart,
+      periodEnd,
+    );
+    pending = Math.max(pending, period.pending);
     usage = usage.concat(clients);
     if (usage.length > USAGE_RESULT_ROWS_MAX) {
       throw new BadRequest(
@@ -79,8 +78,8 @@ async function fetchUsageByPeriod(
   return {
     rule: rule.name,
     by: "period",
-    from: formatTime(start),
-    to: formatTime(end),
+    from: formatTime(range.start),
+    to: formatTime(range.end),
     differs,
     ...(pending > 0 && { pending }),
     usage,

@@ -28,3 +28,6 @@ export function getOwnerName(rule: Pick<Rule, "version" | "owners" | "lacksOwner
   const shard = Number.parseInt(key.slice(-SHARD_HEX_DIGITS), 16) % rule.owners;
   return `${rule.version}.shared-${shard}`;
 }
+
+/** Returns the name of the Durable Object that measures a rule's accuracy. An erasure reaches it without the plug-in. */
+export const getAuditorName = (ruleVersion: string): string => `accuracy:${ruleVersion}`;

@@ -228,7 +228,7 @@ it.each([3, 4, 5, 7])(
         site.objects("owner").flatMap(({ storage }) => [...storage.rows.values()].map(decodeRow)),
       );
     expect(readRows()).toContain("annabel");
-    await http("forget", { key: "annabel" });
+    await http("forget", { key: "annabel", rule: "api" });
     expect(readRows()).not.toMatch(/annabel|credits|transfers/);
     expect([await exportCredits(), await exportCredits(false)]).toEqual([[], []]);
   },

@@ -224,7 +224,7 @@ it("an export moves credits to a rule that an edit has reset, and an import adds
   expect(await countEntries()).toBe(3);
 
   await getSite().redeploy({ rules: { ...RULES, moved: { ...RULES.moved, window: "year" } } });
-  await http("forget", { key: "erased" });
+  await http("forget", { key: "erased", rule: "moved" });
   await buy("moved", "ann", 1);
   await advance(SECOND);
   expect(await countEntries("--inactive")).toBe(2);

@@ -4,14 +4,10 @@ import { AUDIT_REPORTS_MAX, AUDIT_RETENTION } from "../../../plugins/accuracy/au
 import { AuditSelection } from "../../../plugins/accuracy/logic/audit-selection.ts";
 import { AUDIT_WAIT } from "../../../plugins/accuracy/logic/auditor.ts";
 import { OBSERVE_INTERVAL } from "../../../plugins/accuracy/logic/observations.ts";
-import {
-  type AccuracyReport,
-  decodeReport,
-  encodeReport,
-  getAuditorName,
-} from "../../../plugins/accuracy/logic/report.ts";
+import { type AccuracyReport, decodeReport, encodeReport } from "../../../plugins/accuracy/logic/report.ts";
 import { KeyHasher } from "../../../shared/keys/key.ts";
 import { ClientAddress } from "../../../shared/request/address.ts";
+import { getAuditorName } from "../../../shared/rules/ids/owner-name.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { durationMs } from "../../../shared/time.ts";
 import { deriveSecret } from "../../../worker/engine/config/secret.ts";

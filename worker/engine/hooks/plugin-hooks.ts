@@ -77,6 +77,11 @@ export interface UsageRecorder extends Meter {
    * @param handle a `RuleHandle`
    */
   read(env: Env, handle: object, key: string, options: object): Promise<UsageResult>;
+  /**
+   * Erases the records of these keys, and returns the number of days that had usage.
+   * @param handle a `RuleHandle`
+   */
+  erase(env: Env, handle: object, keys: readonly { readonly key: KeyMessage }[]): Promise<number>;
   /** Starts new parts, because a client was erased at this time. */
   cut(at: number): void;
 }

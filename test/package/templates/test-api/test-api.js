@@ -53,6 +53,18 @@ afterEach(() => {
   for (const name of ["ENFORCE", "ADMIN_TOKEN"]) delete env[name];
 });
 
+it("a quota is read, charted and erased", async () => {
+  await limiter.limit("monthly", "ann", { cost: 7 });
+  await advanceTime("2m");
+  expect(await limiter.peek("monthly", "ann")).toMatchObject({ used: 7 });
+  const { breakdown } = await limiter.usage("monthly", "ann", { by: "day" });
+  expect(breakdown.filter(({ allowed }) => allowed > 0)).toMatchObject([{ allowed: 7 }]);
+
+  await limiter.forget("monthly", "ann");
+  expect(await limiter.peek("monthly", "ann")).toMatchObject({ used: 0 });
+  expect(await limiter.usage("monthly", "ann")).toMatchObject({ allowed: 0 });
+});
+
 describe("in a Hono application, advanceTime", () => {
   it("ends a window", async () => {
     expect(await getStatus("/search")).toBe(200);
