@@ -51,7 +51,10 @@ export interface ResponseAttributes {
    * response ends, and `undefined` if the code returned no cost.
    */
   readonly ownCost?: string | undefined;
-  /** True if the handler has thrown. It may have done its work before, so this response is never free for lack of a cost. */
+  /**
+   * True if the handler has thrown. It may have done its work before, so this response is never free for lack of a cost.
+   * It is also a failure whatever its status is, because some libraries throw for a wrong password.
+   */
   readonly hasThrown?: boolean | undefined;
 }
 
