@@ -149,6 +149,30 @@ describe("at startup", () => {
     expect(site.logs("bad-config")).toEqual([]);
   });
 
+  const protectWith = (...args: unknown[]) =>
+    deploy({
+      env: { RULES: { login: LOGIN } },
+      worker: ({ createLimiter }): object =>
+        Reflect.apply(createLimiter({ rules: { pay: PAY } }).protect, undefined, [
+          () => new Response(),
+          ...args,
+        ]),
+    });
+
+  it.each([
+    ["logn", "login"],
+    [["login", "Pay"], "pay"],
+    [{ rules: { lgoin: { key: () => "ann" } } }, "login"],
+  ])("a middleware with the misspelled name in %j stops the Worker", async (names, meant) => {
+    const site = await protectWith(names);
+    expect(() => site.startIsolate()).toThrow(`did you mean "${meant}"?`);
+  });
+
+  it("a middleware may name a rule that only another environment has", async () => {
+    const site = await protectWith(["login", "exports"]);
+    expect(await sendEight(site.startIsolate(), "/login")).toBe(LIMITED);
+  });
+
   it.each([undefined, "", {}])("RULES = %j does not stop the Worker", async (RULES) => {
     const site = await deploy({ rules: { login: LOGIN }, env: { RULES } });
     expect(await sendEight(site.startIsolate(), "/login")).toBe(LIMITED);
