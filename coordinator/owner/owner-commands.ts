@@ -10,6 +10,7 @@ import {
   type SurveyFindings,
 } from "../../shared/owner/commands/inspection.ts";
 import { getTransferStatus } from "../../shared/owner/credits/transfer.ts";
+import { describeEntries } from "../../shared/owner/entries/share.ts";
 import {
   buildFinalPoll,
   getCallWait,
@@ -24,6 +25,7 @@ import {
   changesCredits,
   encodeCommandReply,
   isCreditMark,
+  isEntryAction,
 } from "../../shared/protocol/commands.ts";
 import { type Announcement, type LeaseRequest, REVOKE_TIMEOUT } from "../../shared/protocol/messages.ts";
 import { SCHEMA } from "../../shared/protocol/schema.ts";
@@ -205,9 +207,9 @@ export class OwnerCommands {
       return encodeCommandReply({ ...reply, news: announcements });
     }
     const liftsBan = isReleaseAction(action) || action.kind === "unban";
-    const listed = setsEntry || liftsBan ? command : undefined;
+    const listed = setsEntry || liftsBan || isEntryAction(action) ? command : undefined;
     const sent = announcements.length > 0 && this.#announceCommand(announcements, listed);
-    const skipsWait = !sent || action.kind === "block" || isCreditMark(action);
+    const skipsWait = !sent || action.kind === "block" || action.kind === "adopt" || isCreditMark(action);
     const isDelivered = skipsWait || (await waitForDelivery(sent));
 
     // Only an inspection and a lifted ban return the client's links.
@@ -239,6 +241,11 @@ export class OwnerCommands {
     }
 
     const { action } = command;
+    if ("result" in reply && (action.kind === "share" || action.kind === "adopt")) {
+      const account = this.#store.accounts.get(name);
+      return { ...reply, entries: describeEntries(account, now), transfer: getTransferStatus(account, now) };
+    }
+
     const isForTransfer = action.kind === "transfer" || (action.kind === "peek" && action.forTransfer);
     return "result" in reply && isForTransfer
       ? { ...reply, transfer: getTransferStatus(this.#store.accounts.get(name), now) }

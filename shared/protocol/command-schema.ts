@@ -4,21 +4,11 @@ import * as v from "valibot";
 import { changeTermsSchema } from "./change-fields.ts";
 import { type Decoded, decode } from "./codec.ts";
 import { lotsSchema } from "./credits.ts";
+import { entryActionSchemas, overrideSchema } from "./entries.ts";
 import { count, flag, hex, length, positive, time } from "./fields.ts";
 import { stampSchema } from "./manual-state.ts";
 import { policySchema } from "./policy.ts";
 import { transferStepSchema } from "./transfer.ts";
-
-/**
- * A different limit for one client, until it expires or is removed. The client's usage is kept. `none` marks
- * a limit of 0, as in a policy.
- */
-export const overrideSchema = v.object({
-  limit: positive,
-  until: time,
-  none: flag,
-  stamp: stampSchema,
-});
 
 const usageTarget = v.object({ rule: v.string(), key: hex(16), shadow: v.boolean() });
 
@@ -28,6 +18,7 @@ const actionSchema = v.union([
    * cost would get. With `forTransfer`, the reply has the field `transfer`.
    */
   v.object({ kind: v.literal("peek"), cost: v.optional(positive), forTransfer: flag }),
+  ...entryActionSchemas,
   /** One step of a move of credits. */
   v.object({ kind: v.literal("transfer"), step: transferStepSchema }),
   v.object({

@@ -98,6 +98,12 @@ export interface Stamp {
   readonly hashId: string;
   /** The rule's field `owners`. */
   readonly owners: number;
+  /** Identifies how the rule formed its keys. Versions up to 0.10.0 do not store it, nor the next two fields. */
+  readonly keyId?: string | undefined;
+  /** True if the entry has followed its client to another group. */
+  readonly isCopied?: boolean | undefined;
+  /** The `hashId` of the group that has the original, until that group retires it. */
+  readonly copiedFrom?: string | undefined;
 }
 
 /** An entry as a hub stores it. */

@@ -3,7 +3,7 @@
  * (`coordinator/hub/bans/list-store.ts`).
  */
 import * as v from "valibot";
-import { count, time } from "./fields.ts";
+import { count, flag, time } from "./fields.ts";
 
 export const stampSchema = v.optional(
   v.object({
@@ -13,6 +13,9 @@ export const stampSchema = v.optional(
     at: count,
     hashId: v.string(),
     owners: count,
+    keyId: v.optional(v.string()),
+    isCopied: flag,
+    copiedFrom: v.optional(v.string()),
   }),
 );
 

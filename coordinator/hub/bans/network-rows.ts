@@ -2,7 +2,9 @@
  * The rows in which a hub stores the banned networks: `network-bans`, `network-bans:1` and so on. The first row holds the
  * list for isolates, so every change writes it. New bans therefore go there too, and move to another row in groups.
  */
+import { getGroupName, type ListedGroup } from "../../../shared/protocol/groups.ts";
 import type { NetworkBan, NetworkList } from "../../../shared/protocol/network-bans.ts";
+import { isHashedSiteVersion } from "../../../shared/rules/lists/site-bans.ts";
 import type { Kv } from "../../kv.ts";
 
 export const NETWORK_PREFIX = "network-bans";
@@ -26,7 +28,17 @@ export interface NetworkRow {
   readonly bans: readonly StoredBan[];
   /** Only in the first row: the bans of all rows. */
   readonly list?: NetworkList;
+  /** Only in the first row: the groups of those bans. Version 0.10.0 does not write it. */
+  readonly groups?: readonly ListedGroup[];
 }
+
+/** Only the ban of a hashed address depends on the secret. */
+export const toNetworkGroup = ({ rule, ruleVersion, stamp }: NetworkBan): ListedGroup => ({
+  rule,
+  version: ruleVersion,
+  hashId: isHashedSiteVersion(ruleVersion) ? stamp?.hashId : undefined,
+  isNetwork: true,
+});
 
 export class NetworkRows {
   readonly #kv: Kv;
@@ -36,6 +48,9 @@ export class NetworkRows {
   readonly #changedRows = new Set<string>();
   /** The list in the first row. */
   #list: NetworkList | undefined;
+  /** The number of bans in each group, once the bans have been read. */
+  readonly #groupSizes = new Map<string, number>();
+  #groups: readonly ListedGroup[] | undefined;
 
   constructor(kv: Kv) {
     this.#kv = kv;
@@ -45,7 +60,24 @@ export class NetworkRows {
   readList(): NetworkList {
     const [first] = this.#kv.list<NetworkRow>({ prefix: NETWORK_PREFIX, limit: 1 });
     this.#list = first?.[1].list ?? { id: "", bans: [] };
+    this.#groups ??= first === undefined ? [] : first[1].groups;
     return this.#list;
+  }
+
+  /** Call `readList` first. It is `undefined` if the first row lacks them, and the bans have not been read. */
+  get groups(): readonly ListedGroup[] | undefined {
+    return this.#groups;
+  }
+
+  #count(ban: StoredBan, change: number): void {
+    const group = toNetworkGroup(ban);
+    const name = getGroupName(group);
+    const before = this.#groupSizes.get(name) ?? 0;
+    this.#groupSizes.set(name, before + change);
+    if (before === 0 || before + change === 0) {
+      const others = (this.#groups ?? []).filter((other) => getGroupName(other) !== name);
+      this.#groups = before === 0 ? [...others, group] : others;
+    }
   }
 
   /** Call this once, before any change. */
@@ -54,6 +86,7 @@ export class NetworkRows {
       this.#rows.set(name, new Set());
       for (const ban of bans) {
         this.#add(ban, name);
+        this.#count(ban, 1);
       }
     }
     this.#changedRows.clear();
@@ -65,6 +98,10 @@ export class NetworkRows {
     const name = previous ? this.#remove(previous) : NETWORK_PREFIX;
     if (ban) {
       this.#add(ban, name);
+      this.#count(ban, 1);
+    }
+    if (previous) {
+      this.#count(previous, -1);
     }
   }
 
@@ -97,7 +134,10 @@ export class NetworkRows {
       const bans = [...(this.#rows.get(name) ?? [])];
       const hasList = name === NETWORK_PREFIX && !isEmpty;
       if (hasList || bans.length > 0) {
-        this.#kv.put(name, { bans, ...(hasList && { list }) } satisfies NetworkRow);
+        this.#kv.put(name, {
+          bans,
+          ...(hasList && { list, groups: this.#groups ?? [] }),
+        } satisfies NetworkRow);
       } else if (this.#rows.delete(name)) {
         this.#kv.delete(name);
       }

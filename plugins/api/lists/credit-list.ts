@@ -19,7 +19,13 @@ export async function fetchCreditPage(
   inactive: boolean,
   call: CallAccount,
 ): Promise<CreditPage> {
-  const { entries, cursor } = await fetchStoredPage(source, "credits", options, inactive, CREDIT_PAGE_MAX);
+  const { entries, cursor } = await fetchStoredPage(
+    source,
+    "credits",
+    options,
+    inactive ? "inactive" : "active",
+    CREDIT_PAGE_MAX,
+  );
   const credits = await Promise.all(
     entries.map(async (entry): Promise<CreditEntry[]> => {
       const account = await fetchAccount(call, entry);

@@ -7,6 +7,7 @@ import type { Rule } from "../../../shared/rules/rule.ts";
 import type { NamedKey } from "../../../worker/engine/owners/named-key.ts";
 import type { Call, Scope } from "../../../worker/operations/call.ts";
 import type { ListSource } from "../../../worker/operations/commands/lists.ts";
+import type { Counter } from "../../../worker/operations/counter.ts";
 import type { CallAccount } from "./credit-accounts.ts";
 import type { ExportedBalance } from "./credit-import.ts";
 
@@ -20,6 +21,7 @@ export interface Job {
   readonly position: Position;
   readonly rule: Rule;
   readonly key: NamedKey;
+  readonly client: Counter;
   readonly action: CommandAction;
   readonly note: string | undefined;
 }

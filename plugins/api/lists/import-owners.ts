@@ -8,6 +8,7 @@ import { quote } from "../../../shared/quote.ts";
 import { type EpochMs, NEVER } from "../../../shared/time.ts";
 import { callOwner, callWithTimeout } from "../../../worker/engine/owners/command.ts";
 import { pickAccount } from "../../../worker/operations/adjustments/deposit.ts";
+import { sendToAllGroups } from "../../../worker/operations/commands/earlier-entries.ts";
 import { listCandidates } from "../../../worker/operations/keys/candidates.ts";
 import type { BalanceOutcome, Target } from "./credit-import.ts";
 import type { AddFailure, BalanceJob, Importer, Job, Position } from "./import-jobs.ts";
@@ -68,7 +69,7 @@ export async function runByClient<Item extends { readonly position: Position }>(
  * @param found receives the entries that were removed
  */
 export async function runJobs(
-  { env }: Importer,
+  importer: Importer,
   jobs: readonly Job[],
   addFailure: AddFailure,
   found: Set<Position>,
@@ -78,19 +79,20 @@ export async function runJobs(
     jobs,
     ({ key }) => key.hash,
     addFailure,
-    async ({ position, rule, key, action }) => {
+    async ({ position, rule, key, client, action }) => {
       // An owner announces a removal itself.
-      if (!("until" in action)) {
-        if ((await callOwner(env, rule, key, action, undefined, FEW_RETRIES)).result.found) {
-          found.add(position);
-        }
-        return;
+      const isRemoval = !("until" in action);
+      const options = isRemoval ? FEW_RETRIES : { ...FEW_RETRIES, returnsNews: true as const };
+      const send = () => callOwner(importer.env, rule, key, action, undefined, options);
+
+      // Of an imported ban and one in an earlier group, the longer one applies anyway.
+      const { result, news = [] } = await (action.kind === "block"
+        ? send()
+        : sendToAllGroups(importer, client, action, send));
+      announcements.push(...news);
+      if (isRemoval && result.found) {
+        found.add(position);
       }
-      const { news } = await callOwner(env, rule, key, action, undefined, {
-        ...FEW_RETRIES,
-        returnsNews: true,
-      });
-      announcements.push(...(news as readonly Announcement[]));
     },
   );
   return announcements;

@@ -13,6 +13,7 @@ import { BadRequest } from "../../../worker/engine/errors.ts";
 import type { RuleHandle } from "../../../worker/engine/rule-handle.ts";
 import { assertAdjustable } from "../../../worker/operations/adjustments/adjustments.ts";
 import {
+  addEarlierVersions,
   listNetworkTargets,
   type NetworkTarget,
   toNetworkCommand,
@@ -131,11 +132,13 @@ export function planEntry(
         findPartialOverlap(target))
       : undefined;
   return [
-    ...networks.map((target) => ({
-      position,
-      command: { ...toNetworkCommand(target, createAction(target.handle)), isImported },
-      note: findNote(target),
-    })),
+    ...networks.flatMap((target) =>
+      addEarlierVersions(target, toNetworkCommand(target, createAction(target.handle))).map((command) => ({
+        position,
+        command: { ...command, isImported },
+        note: findNote(target),
+      })),
+    ),
     ...(isClient
       ? findTargets(
           importer,
@@ -143,8 +146,9 @@ export function planEntry(
           undo,
         )
       : []
-    ).map(([counter, named]) => ({
+    ).map(([counter, named, client]) => ({
       position,
+      client,
       rule: counter.rule,
       key: named,
       action: createAction(counter),

@@ -27,7 +27,7 @@ export function findTargets(
   { rules }: Importer,
   entry: Omit<Entry, "until">,
   ignoresAllowList = false,
-): readonly (readonly [RuleHandle, NamedKey])[] {
+): readonly (readonly [RuleHandle, NamedKey, Counter])[] {
   const { key, hash, hashId, label } = entry;
   const counters = rules.listCounters(entry.rule);
   const named = counters.find((counter) => counter.hashId === hashId);
@@ -40,7 +40,7 @@ export function findTargets(
         throw createKeyError(counter, key);
       }
       return [key, ...alternatives].map((candidate) => {
-        const found = lookUp(counter, candidate)?.named;
+        const found = lookUp(counter, candidate);
         if (found === undefined) {
           throw createKeyError(counter, key);
         }
@@ -51,7 +51,7 @@ export function findTargets(
         if (allowList) {
           throw new BadRequest(`key: ${describeAllowedClient(allowList)}`);
         }
-        return [counter, found] as const;
+        return [counter, found.named, found] as const;
       });
     });
   }
@@ -66,7 +66,8 @@ export function findTargets(
     );
   }
   const shown = label ? counter.limiter.keyLabels.formatLabel(label, counter.rule) : undefined;
-  return [[counter, { ...parseKeyHash(hash), label: shown, change: counter.change }]];
+  const client = new Counter(counter, { key: hash, byHash: true });
+  return [[counter, { ...parseKeyHash(hash), label: shown, change: counter.change }, client]];
 }
 
 /** Text that was copied from a web page or a spreadsheet often has these characters. */

@@ -23,6 +23,9 @@ const MERGE_AFTER = 128;
 /** Scratch buffer for the IP address that is being looked up. */
 const address = new Uint32Array(4);
 
+const byWidth = (one: FoundBan, other: FoundBan): number =>
+  Number(one.network.split("/")[1]) - Number(other.network.split("/")[1]);
+
 export const createBanRejection = (rule: Rule, ban: FoundBan): Decision => ({
   ...createAdmission(rule),
   admitted: false,
@@ -32,7 +35,16 @@ export const createBanRejection = (rule: Rule, ban: FoundBan): Decision => ({
   retryAt: epochMs(ban.until),
 });
 
+/** Says under which earlier rule ids and secrets bans still apply. */
+export interface EarlierBans {
+  /** Changes whenever the results may. */
+  readonly id: string;
+  listNetworkVersions(ruleName: string): readonly string[];
+  listSiteSecrets(): readonly { readonly keys: Uint32Array }[];
+}
+
 export class BannedNetworks {
+  groups: EarlierBans | undefined;
   #id = "";
   #tables: NetworkTables = {};
   /** The changes that the tables lack. */
@@ -103,11 +115,18 @@ export class BannedNetworks {
   }
 
   findByRange({ name }: Rule, range: Prefix, now: number): FoundBan[] {
-    return this.search(this.#versions.get(name) ?? "", range, now);
+    return this.#searchAll(name, (version) => this.search(version, range, now));
   }
 
   findByAddress({ name }: Rule, client: ClientAddress, now: number): FoundBan[] {
-    return this.findByVersion(this.#versions.get(name) ?? "", client, now);
+    return this.#searchAll(name, (version) => this.findByVersion(version, client, now));
+  }
+
+  /** A network's ban does not depend on how the rule counts, so it stays under the id with which it was set. */
+  #searchAll(name: string, search: (version: string) => FoundBan[]): FoundBan[] {
+    const own = search(this.#versions.get(name) ?? "");
+    const earlier = this.groups?.listNetworkVersions(name);
+    return earlier?.length ? earlier.flatMap(search).concat(own).sort(byWidth) : own;
   }
 
   /** Returns the bans that contain an IP address. A NAT64 client is also in the networks of its IPv4 address. */

@@ -4,10 +4,13 @@ import type { FeedFrame } from "../../protocol/messages.ts";
 import { TagTable } from "../../protocol/tag-table.ts";
 import type { ClientTable } from "../clients/client-table.ts";
 
+/** Equals `getListTag` of a hash that starts with this tag. */
+export const toListTag = ({ hi, lo }: { readonly hi: number; readonly lo: number }): number =>
+  (hi >>> 0) * 2 ** 20 + (lo >>> 12);
+
 /** Equals `getListTag` of the hash of the client in this slot. */
 export function getListTagAt(table: ClientTable, slot: number): number {
-  const { hi, lo } = table.getTag(slot);
-  return (hi >>> 0) * 2 ** 20 + (lo >>> 12);
+  return toListTag(table.getTag(slot));
 }
 
 export class ListedClients {
@@ -30,22 +33,22 @@ export class ListedClients {
 
   /** True if the client with this hash is listed. */
   has(key: string): boolean {
-    return this.#hasTag(getListTag(key));
+    return this.hasTag(getListTag(key));
   }
 
   /** True if the client in this table slot is listed. */
   hasAt(table: ClientTable, slot: number): boolean {
-    return !this.isEmpty && this.#hasTag(getListTagAt(table, slot));
+    return !this.isEmpty && this.hasTag(getListTagAt(table, slot));
   }
 
-  #hasTag(tag: number): boolean {
+  hasTag(tag: number): boolean {
     return this.table.has(tag) !== this.changed.has(tag);
   }
 
   /** Records whether the client with this hash has a manual ban or override. */
   set(key: string, isListed: boolean): void {
     const tag = getListTag(key);
-    if (this.#hasTag(tag) === isListed) {
+    if (this.hasTag(tag) === isListed) {
       return;
     }
     if (!this.changed.delete(tag)) {

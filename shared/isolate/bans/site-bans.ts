@@ -23,7 +23,8 @@ import { type BannedNetworks, createBanRejection } from "./banned-networks.ts";
 interface HashedGroup {
   readonly ruleVersion: string;
   readonly hasherWords: readonly [number, number];
-  readonly hasher: KeyHasher;
+  /** One for the current secret, and one for each earlier secret that has bans. */
+  readonly hashers: readonly KeyHasher[];
   readonly ipv4Prefix: number;
   readonly ipv6Prefix: number;
 }
@@ -55,6 +56,7 @@ export class SiteBans {
   readonly #secret: Readonly<ArrayLike<number>>;
   /** The list that the next two fields describe, and the tables in which it was last read. */
   #listId = "";
+  #groupsId: string | undefined;
   #tables: NetworkTables | undefined;
   #hasNetworks = false;
   #groups: HashedGroup[] = [];
@@ -72,7 +74,11 @@ export class SiteBans {
   }
 
   get isEmpty(): boolean {
-    if (this.#listId !== this.#networks.id) {
+    const { id, groups } = this.#networks;
+    if (this.#groupsId !== groups?.id) {
+      [this.#groupsId, this.#listId, this.#tables] = [groups?.id, "outdated", undefined];
+    }
+    if (this.#listId !== id) {
       this.#readList();
     }
     return !this.#hasNetworks && this.#groups.length === 0;
@@ -109,10 +115,14 @@ export class SiteBans {
       this.#hasNetworks = true;
     } else if (!this.#groups.some(isKnown)) {
       const prefixes = Number.parseInt(ruleVersion.slice(-4), 16);
+      const secrets = [
+        this.#secret,
+        ...(this.#networks.groups?.listSiteSecrets() ?? []).map(({ keys }) => keys),
+      ];
       this.#groups.push({
         ruleVersion,
         hasherWords: [high, low],
-        hasher: new KeyHasher(this.#secret, hex64(high, low)),
+        hashers: secrets.map((secret) => new KeyHasher(secret, hex64(high, low))),
         ipv4Prefix: prefixes >> 8,
         ipv6Prefix: prefixes & 0xff,
       });
@@ -132,12 +142,14 @@ export class SiteBans {
     const found = this.#hasNetworks
       ? toSiteBans(SITE_VERSION, this.#networks.findByVersion(SITE_VERSION, client, now))
       : [];
-    for (const { ruleVersion, hasherWords, hasher, ipv4Prefix, ipv6Prefix } of this.#groups) {
-      hasher.tag(client.toKey(ipv6Prefix, ipv4Prefix));
-      const words = [hasherWords[0], hasherWords[1], hasher.hi >>> 0, hasher.lo >>> 0];
-      const bans = this.#networks.search(ruleVersion, { words, bits: 128 }, now);
-      if (bans.length > 0) {
-        found.push(...toSiteBans(ruleVersion, bans));
+    for (const { ruleVersion, hasherWords, hashers, ipv4Prefix, ipv6Prefix } of this.#groups) {
+      for (const hasher of hashers) {
+        hasher.tag(client.toKey(ipv6Prefix, ipv4Prefix));
+        const words = [hasherWords[0], hasherWords[1], hasher.hi >>> 0, hasher.lo >>> 0];
+        const bans = this.#networks.search(ruleVersion, { words, bits: 128 }, now);
+        if (bans.length > 0) {
+          found.push(...toSiteBans(ruleVersion, bans));
+        }
       }
     }
     return found;

@@ -18,6 +18,7 @@ export function forgetClient(account: Account, now: EpochMs): void {
   account.credits = undefined;
   account.transfers = undefined;
   account.idempotency = undefined;
+  account.links = undefined;
 }
 
 /** Clears the usage and the reservations that hold no credits, and lifts an automatic ban. A manual ban stays. */

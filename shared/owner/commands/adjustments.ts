@@ -99,7 +99,7 @@ export function applyAdjustment(account: Account, adjustment: Adjustment, now: E
   rearmWarnings(account, now);
 }
 
-function applyTopUp(account: Account, amount: number, now: EpochMs): void {
+export function applyTopUp(account: Account, amount: number, now: EpochMs): void {
   const { topUp } = account;
   account.topUp = { amount: (topUp?.amount ?? 0) + amount, at: later(now, topUp?.at ?? now) };
 }
@@ -164,6 +164,7 @@ export function hasOnlySetCount(account: Account, count: number, now: EpochMs): 
 export function clearUsage(account: Account, now: EpochMs): void {
   account.slots.length = 0;
   account.setCount = undefined;
+  account.carried = undefined;
   account.forgivenUntil = epochMs(now + 1);
   account.pardonedUntil = NEVER;
   for (const record of account.leases.all.values()) {

@@ -12,8 +12,10 @@ import type {
   CommandAction,
   CommandRefusal,
   CommandReply,
+  EntryAction,
 } from "../../protocol/commands.ts";
-import { needsDeduplication } from "../../protocol/commands.ts";
+import { isEntryAction, needsDeduplication } from "../../protocol/commands.ts";
+import { getEntryId } from "../../protocol/entries.ts";
 import type { StatedLimit } from "../../protocol/messages.ts";
 import { getMaxLimit } from "../../rules/bounds/capacity.ts";
 import type { DurationMs } from "../../time.ts";
@@ -26,6 +28,9 @@ import { getDecidingAutoBan } from "../bans/auto-ban.ts";
 import { applyBan, applyOverride, forgetClient, liftBans, resetAccount } from "../bans/manual-changes.ts";
 import { chargeCredits } from "../credits/credits.ts";
 import { applyTransferStep } from "../credits/transfer.ts";
+import { applyEntryAction } from "../entries/entry-actions.ts";
+import { deleteNote } from "../entries/notes.ts";
+import { scaleOverride } from "../entries/override-rate.ts";
 import { type AccountStep, EMPTY_STEP, getNextWakeAt, servePending } from "../leases/lease-requests.ts";
 import { acquireSlot, type QueueOutcome, refundLostSlot, settleSlot } from "../queue/queue-commands.ts";
 import { noteAnchor } from "../quota/anchor.ts";
@@ -71,6 +76,9 @@ export function createsAccount({ action }: Command): boolean {
   const { kind } = action;
   if (kind === "override") {
     return action.limit !== null;
+  }
+  if (isEntryAction(action)) {
+    return kind === "adopt";
   }
   return !["peek", "settle", "refund", "unban"].includes(kind) && !isForgetAction(action);
 }
@@ -134,7 +142,7 @@ function dispatchCommand(account: Account, command: Command, now: EpochMs): Comm
     case "block":
       return handleBlock(account, command, action, now);
     case "override":
-      return handleOverride(account, command, action, now);
+      return handleOverride(account, command, scaleAction(action, account), now);
     case "refund":
       return handleRefund(account, command, action, now);
     case "adjust":
@@ -143,6 +151,8 @@ function dispatchCommand(account: Account, command: Command, now: EpochMs): Comm
       return handleCharge(account, command, action, now);
     case "transfer":
       return handleTransfer(account, command, action, now);
+    default:
+      return handleEntryAction(account, command, action, now);
   }
 }
 
@@ -242,6 +252,8 @@ function handleBlock(
   }
   const before = beginChange(account, keepPlan(account, command), now);
   const buildResult = () => inspectAccount(account, now);
+  // An import can set an entry again that has been lifted.
+  deleteNote(account, getEntryId("ban", action));
   if (!applyBan(account, action)) {
     return confirmUnchanged(buildResult());
   }
@@ -267,6 +279,9 @@ function handleOverride(
   // The account stores a limit from code in the same field, and a manual removal must keep it.
   if (removal && !removal.found) {
     return confirmUnchanged(buildResult());
+  }
+  if (action.limit !== null) {
+    deleteNote(account, getEntryId("override", action));
   }
   applyOverride(account, action, now);
   const effect = isReleased(account, before, now) ? "releases" : "other";
@@ -323,6 +338,23 @@ function handleTransfer(
     return refuse(error);
   }
   return commitChange(account, command, { command: "other" }, () => inspectAccount(account, now), now);
+}
+
+function handleEntryAction(
+  account: Account,
+  command: Command,
+  action: EntryAction,
+  now: EpochMs,
+): CommandOutcome {
+  beginChange(account, keepLimitAndAnchor(command), now);
+  const effect = applyEntryAction(account, action, now);
+  const buildResult = () => ({ ...inspectAccount(account, now), found: effect !== "none" });
+  if (effect === "none") {
+    return replyUnchanged(buildResult());
+  }
+  return effect === "stored"
+    ? confirmUnchanged(buildResult())
+    : commitChange(account, command, { command: effect }, buildResult, now);
 }
 
 function handleAdjustment(
@@ -425,6 +457,10 @@ const keepLimitAndAnchor = (command: Command): StatedLimit => ({
   rule: { ...command.rule, calendar: undefined },
   keepsLimit: true,
 });
+
+/** A command by hash can reach an account under an earlier id of its rule. */
+const scaleAction = (action: ActionByKind<"override">, { policy }: Account): ActionByKind<"override"> =>
+  (action.limit !== null && scaleOverride(action, policy)) || action;
 
 const refuse = (error: CommandRefusal): CommandOutcome => ({ reply: { error }, step: EMPTY_STEP });
 

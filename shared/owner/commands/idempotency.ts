@@ -56,5 +56,10 @@ export function recordIdempotencyKey(account: Account, adjustment: Adjustment, n
   const until = later(after(now, IDEMPOTENCY_TTL), getPeriodEnd(account.policy, now));
   const record = [id, getOperation(adjustment), amount, until] as const;
   const hasExpiry = changesCredits(adjustment) && amount > 0;
-  account.idempotency = [...listRecords(account, now), hasExpiry ? [...record, expiresAt] : record];
+  const records: IdempotencyRecord[] = [
+    ...listRecords(account, now),
+    hasExpiry ? [...record, expiresAt] : record,
+  ];
+  // A record from an account with a longer window can outlast the new one.
+  account.idempotency = records.sort((a, b) => a[3] - b[3]);
 }

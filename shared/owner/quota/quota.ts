@@ -20,6 +20,7 @@ import {
 import { getLastUsableAt } from "../leases/leases.ts";
 import { type ClientQuota, cancelUsage, getAlgorithm } from "./algorithms.ts";
 import { advanceAnchor } from "./anchor.ts";
+import { advanceCarriedUsage } from "./carried-usage.ts";
 import { getBaseQuota, getPeriodEnd, getPeriodQuota, isSuspended, readLimit } from "./period-quota.ts";
 
 export { getOwnLimit, getPeriodEnd, isSuspended } from "./period-quota.ts";
@@ -140,6 +141,7 @@ export function getNextLimitChange(account: Account): EpochMs {
 export function expireTemporaryLimits(account: Account, now: EpochMs): void {
   advanceCredits(account, now);
   advanceAnchor(account, now);
+  advanceCarriedUsage(account, now);
   for (
     let until = getNextLimitExpiry(account);
     until !== NEVER && until <= now;

@@ -45,6 +45,8 @@ export class WindowLimiter extends Limiter {
     this.#baseIndex = baseIndex;
     this.hasHub = hasHub;
     this.clients.listed.isOutdated = !hasHub;
+    this.connected = hasHub ? this.clients : base.clients;
+    this.groups.worker = base.groups.worker;
   }
 
   override keepHubConnected(request: Request | undefined, now: EpochMs, ctx: WaitUntilContext): void {
@@ -54,6 +56,7 @@ export class WindowLimiter extends Limiter {
       super.keepHubConnected(request, now, ctx);
     } else {
       this.clients.invalidateBlocks(now);
+      this.groups.inherit(this.#base.groups);
     }
   }
 

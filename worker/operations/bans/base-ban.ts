@@ -4,6 +4,7 @@ import { epochMs } from "../../../shared/time.ts";
 import { Unavailable } from "../../engine/errors.ts";
 import { READ_STATE } from "../../engine/owners/command.ts";
 import { type Call, resolveCall, type Scope, sendToOwner } from "../call.ts";
+import { followRequest } from "../commands/earlier-entries.ts";
 import { loadUngroupedEntry } from "../keys/ungrouped-keys.ts";
 
 /**
@@ -23,6 +24,7 @@ export async function isBanned(scope: Scope, call: Call, isExact: boolean): Prom
   if ((await request.findNetworkBans(scope.background)).length > 0) {
     return true;
   }
+  await followRequest(request, scope.background);
   const known = request.readBan(epochMs(Date.now()));
   if (known === "banned") {
     return true;

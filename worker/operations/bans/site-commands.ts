@@ -240,7 +240,7 @@ function findHashDoubt({ rules }: Scope, key: string): string | undefined {
     : `the ban has an effect only if the rule ${quote(name)} counts this client by its IP address`;
 }
 
-/** An address may also have been banned by its hash under a rule, or under another `KEY_DISPLAY`. */
+/** An address may also have been banned by its hash under a rule, under another `KEY_DISPLAY`, or under an earlier secret. */
 function listEntries(limiter: Limiter, client: ClientAddress, own: SiteTarget): readonly SiteTarget[] {
   const others = limiter.siteBans
     .findByAddress(client, Date.now())
@@ -269,10 +269,12 @@ export async function listOwnBans(scope: Scope, key: string): Promise<readonly N
     .filter(isOwn)
     .map(({ network }) => parseSiteKey(network) as SiteEntry);
   const underRules = handles.flatMap(({ limiter, rule }) =>
-    limiter.networks
-      .findByVersion(rule.version, client, Date.now())
-      .filter(isOwn)
-      .map(({ network }) => ({ ruleVersion: rule.version, network })),
+    [rule.version, ...limiter.groups.listNetworkVersions(rule.name)].flatMap((ruleVersion) =>
+      limiter.networks
+        .findByVersion(ruleVersion, client, Date.now())
+        .filter(isOwn)
+        .map(({ network }) => ({ ruleVersion, network })),
+    ),
   );
 
   // The network selects the ban, so its hash is not needed.
@@ -293,7 +295,7 @@ export async function commandSite(
   const { limiter } = handle;
   const { siteBans } = limiter;
   const { who } = call;
-  if (kind !== "block") {
+  if (order.kind !== "block" || order.replace) {
     await limiter.catchUp(background);
   }
   const key = await resolveClientHash(scope, call.key);
@@ -301,7 +303,8 @@ export async function commandSite(
   const own = resolveSiteTarget(scope, key, order);
   const client = parseAddress(key);
   const findBans = (entry: SiteEntry) => findSiteBans(limiter, key, entry);
-  const targets = client && kind !== "block" ? listEntries(limiter, client, own) : [own];
+  const isAddition = order.kind === "block" && !order.replace;
+  const targets = client && !isAddition ? listEntries(limiter, client, own) : [own];
   const action = toAction(order);
   const stamp = "until" in action && {
     stamp: { ...handle.createStamp(caller.by, who, getReason(order)), ...(label && { label }) },

@@ -1,5 +1,5 @@
 import type { CommandAction } from "../../../shared/protocol/commands.ts";
-import { isNetworkHash, type NetworkResult } from "../../../shared/protocol/network-bans.ts";
+import { isNetworkHash } from "../../../shared/protocol/network-bans.ts";
 import { quote } from "../../../shared/quote.ts";
 import { getMaxReplacementLimit } from "../../../shared/rules/bounds/capacity.ts";
 import { PREFLIGHT_PREFIXES } from "../../../shared/rules/keys/request-key.ts";
@@ -15,8 +15,10 @@ import { BadRequest, Unavailable } from "../../engine/errors.ts";
 import { callOwner } from "../../engine/owners/command.ts";
 import type { RuleHandle } from "../../engine/rule-handle.ts";
 import {
+  addEarlierVersions,
   commandNetworks,
   describeMissed,
+  joinResults,
   listNetworkTargets,
   type NetworkTarget,
   TOO_MANY_NETWORKS,
@@ -49,6 +51,7 @@ import {
   hasKeptLongerBan,
   toAction,
 } from "./command-results.ts";
+import { sendToAllGroups } from "./earlier-entries.ts";
 import {
   describeAllowedClient,
   findAllowList,
@@ -497,8 +500,11 @@ async function sendToNetwork(
   const { handle, rule, hash } = target;
   const stamp = "until" in action && { stamp: handle.createStamp(caller.by, who, reason) };
   const order = toNetworkCommand(target, { ...action, ...stamp });
-  const reply = await commandNetworks(scope, [order]);
-  const { ban, found } = reply.results[0] as NetworkResult;
+  if (order.kind !== "ban" || !order.keepsLonger) {
+    await handle.limiter.catchUp(background);
+  }
+  const reply = await commandNetworks(scope, addEarlierVersions(target, order));
+  const { ban, found } = joinResults(reply.results);
   if (order.kind === "ban" && ban === undefined) {
     throw new BadRequest(target.network ? TOO_MANY_NETWORKS : "key: no banned network has this hash");
   }
@@ -550,7 +556,9 @@ async function sendToCounter(
   if (action.kind === "peek" && target.hasCounted) {
     handle.limiter.listen(background);
   }
-  const { result, links } = await callOwner(env, rule, named, { ...action, ...stamp }, background);
+  const stamped = { ...action, ...stamp };
+  const send = () => callOwner(env, rule, named, stamped, background);
+  const { result, links } = await sendToAllGroups({ env, background }, target, stamped, send);
   if (stamp) {
     target.markListed();
   }

@@ -12,6 +12,7 @@ import type {
   ExportedList,
   ListName,
   ListOptions,
+  ListQuery,
   StoredEntry,
 } from "../../../shared/protocol/list-entries.ts";
 import { PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX } from "../../../shared/protocol/list-entries.ts";
@@ -25,9 +26,11 @@ import {
 import { encodeLimit } from "../../../shared/unlimited.ts";
 import { BadRequest } from "../../engine/errors.ts";
 import { callWithTimeout } from "../../engine/owners/command.ts";
+import type { WaitUntilContext } from "../../engine/owners/wait-until.ts";
 import type { RuleHandle } from "../../engine/rule-handle.ts";
 import { lookUp } from "../counter.ts";
 import type { RuleLookup } from "../rule-names.ts";
+import { fetchWithFollowed, findFollowingRule, listFollowedGroups } from "./followed-entries.ts";
 
 /** A rule's version and a key's hash. */
 const CURSOR_PATTERN = /^[0-9a-f]{16}\.[0-9a-f]{32}$/;
@@ -47,6 +50,7 @@ export interface ListSource {
   readonly counters: readonly RuleHandle[];
   /** True if the site-wide bans are active too. */
   readonly hasSiteBans: boolean;
+  readonly background: WaitUntilContext;
 }
 
 /** Selects the entries of one rule, the site-wide bans, or without a name all of them. */
@@ -58,6 +62,14 @@ export const selectEntries = (
   hasSiteBans: (name ?? WHOLE_SITE) === WHOLE_SITE,
 });
 
+/**
+ * - `active`: the entries that apply under the source's rules, including those that will follow their clients
+ * - `lost`: all others
+ * - `inactive`: the lost ones, and those that will be lost if KEY_SECRET_PREVIOUS is deleted now
+ * - `foreign`: all entries outside the groups of the source's rules
+ */
+export type EntrySelection = "active" | "lost" | "inactive" | "foreign";
+
 /** A page as the hub has stored it. */
 export interface StoredPage {
   readonly entries: readonly StoredEntry[];
@@ -65,14 +77,14 @@ export interface StoredPage {
 }
 
 /**
- * @param inactive selects the entries that belong to none of the source's rules. Only then is `rule` read.
+ * @param selection `rule` is only read for the entries that are not active
  * @param sizeMax shortens the page
  */
 export async function fetchStoredPage(
-  { env, region, rules, counters, hasSiteBans }: ListSource,
+  source: ListSource,
   list: ExportedList,
   { rule, cursor, limit = PAGE_SIZE_DEFAULT }: ListOptions,
-  inactive = false,
+  selection: EntrySelection,
   sizeMax: number = PAGE_SIZE_MAX,
 ): Promise<StoredPage> {
   if (cursor != null && !CURSOR_PATTERN.test(cursor)) {
@@ -81,11 +93,15 @@ export async function fetchStoredPage(
   if (!(Number.isInteger(limit) && limit >= 1 && limit <= PAGE_SIZE_MAX)) {
     throw new BadRequest(`limit: expected an integer from 1 to ${PAGE_SIZE_MAX}, got ${quote(limit)}`);
   }
+  const { env, region, rules, counters, hasSiteBans } = source;
   const size = Math.min(limit, sizeMax);
   const hashIds = Object.fromEntries(counters.map(({ rule, hashId }) => [rule.version, hashId]));
   if (hasSiteBans) {
     hashIds[SITE_VERSION] = (rules.handles[0] as RuleHandle).limiter.siteBans.hashId;
   }
+  const inactive = selection !== "active";
+  const followed =
+    selection === "foreign" ? undefined : await listFollowedGroups(source, selection === "inactive");
   // One more entry shows whether there is another page.
   const query = {
     list,
@@ -96,9 +112,9 @@ export async function fetchStoredPage(
     cursor: cursor ?? "",
     limit: size + 1,
   };
-  const entries = await callWithTimeout("the region's hub", async () =>
-    getHub(env, region).listEntries(query),
-  );
+  const fetch = (query: ListQuery): Promise<readonly StoredEntry[]> =>
+    callWithTimeout("the region's hub", async () => getHub(env, region).listEntries(query));
+  const entries = await (followed === undefined ? fetch(query) : fetchWithFollowed(fetch, query, followed));
   const last = entries.length > size && entries[size - 1];
   return { entries: entries.slice(0, size), cursor: last ? `${last.ruleVersion}.${last.key}` : null };
 }
@@ -110,13 +126,14 @@ export async function fetchPage<Page>(
   options: ListOptions,
   inactive = false,
 ): Promise<Page> {
-  const { entries, cursor } = await fetchStoredPage(source, list, options, inactive);
+  const { entries, cursor } = await fetchStoredPage(source, list, options, inactive ? "inactive" : "active");
   return { [list]: entries.map((entry) => toListEntry(source, entry)), cursor } as Page;
 }
 
 export function toListEntry({ counters, rules }: ListSource, entry: StoredEntry): BlockEntry {
   const { ruleVersion, key: hash, until, limit, stamp, network } = entry;
-  const counter = counters.find(({ rule }) => rule.version === ruleVersion);
+  const counter =
+    counters.find(({ rule }) => rule.version === ruleVersion) ?? findFollowingRule(counters, entry);
   const handle = counter ?? (rules.handles[0] as RuleHandle);
   const plan = counter?.rule.plan?.name;
   const isHashed = isHashedSiteVersion(ruleVersion);

@@ -1,0 +1,141 @@
+/**
+ * Tells isolates which groups exist (`shared/protocol/groups.ts`). The groups with entries come from the hub's lists. Isolates
+ * name their rules and their secret when they connect, and `shared/hub/rule-uses.ts` keeps the record of those.
+ */
+import { isTracked, isWorthSending, isWorthStoring, mergeUses } from "../../../shared/hub/rule-uses.ts";
+import type { SecretRecord } from "../../../shared/hub/secret-record.ts";
+import {
+  createSecretUse,
+  decodeUses,
+  type GroupList,
+  type GroupReport,
+  getGroupName,
+  type ListedGroup,
+  type RuleUse,
+} from "../../../shared/protocol/groups.ts";
+import { hashVersion } from "../../../shared/rules/ids/rule-versions.ts";
+import type { EpochMs } from "../../../shared/time.ts";
+import type { Kv } from "../../kv.ts";
+import type { ListStore } from "./list-store.ts";
+import type { NetworkStore } from "./network-store.ts";
+
+/**
+ * Version 0.10.0 keeps its records of secrets in this row, if it has the API plug-in. The uses are the first record's field
+ * `uses`. That version keeps the record, and adds its own after it, so the others always date from before an upgrade.
+ */
+const ROW = "key-secrets";
+
+/** No rule has this name. */
+const USES_RECORD: SecretRecord = { rule: "*", id: "", since: 0, previousId: undefined };
+
+/** Isolates with the same rules connect many times a second, and change nothing. */
+const CHECK_INTERVAL_MS = 60_000;
+
+type Row = readonly (SecretRecord & { readonly uses?: readonly RuleUse[] })[];
+
+type FullList = GroupList & { readonly groups: readonly ListedGroup[]; readonly uses: readonly RuleUse[] };
+
+export class GroupStore {
+  readonly #kv: Kv;
+  readonly #lists: ListStore;
+  readonly #networks: NetworkStore;
+  readonly #recordsAll: boolean;
+  /** Each connection needs the row, and a read is slow beside a hub's large rows. */
+  #row: Row | undefined;
+  #list: FullList | undefined;
+  /** The groups from which `#list` was built. */
+  #sources: readonly (readonly ListedGroup[])[] = [];
+  /** When each combination of rules and secret was last recorded. */
+  readonly #checkedAt = new Map<string, number>();
+
+  /** @param recordsAll true if a hub of version 0.10.0 in its place would have recorded the secret */
+  constructor(kv: Kv, lists: ListStore, networks: NetworkStore, recordsAll: boolean) {
+    this.#kv = kv;
+    this.#lists = lists;
+    this.#networks = networks;
+    this.#recordsAll = recordsAll;
+  }
+
+  #readRow(): Row {
+    this.#row ??= (this.#kv.get(ROW) as Row | undefined) ?? [];
+    return this.#row;
+  }
+
+  /** Records a connecting isolate's rules and secret. Returns the uses that the other hubs need, if any. */
+  onConnect(query: URLSearchParams, now: number): readonly RuleUse[] {
+    const [secretId, text] = [query.get("secret"), query.get("uses")];
+    const { uses: before } = this.list;
+    const name = `${secretId} ${text}`;
+    if (secretId === null || (this.#checkedAt.get(name) ?? 0) > now - CHECK_INTERVAL_MS) {
+      return [];
+    }
+
+    const own = text === null ? [createSecretUse(secretId)] : decodeUses(text, secretId);
+    // A hub without a record cannot tell a new site from one that has run version 0.10.0.
+    const mayBeUpgrade =
+      !this.#recordsAll && this.#readRow().length === 0 && own.some(({ unlistedMs }) => unlistedMs > 0);
+    const assumed = mayBeUpgrade ? query.getAll("earlier").map((id) => createSecretUse(id, now)) : [];
+    const uses = this.add([...assumed, ...own], now);
+    this.#checkedAt.set(name, now);
+
+    // What this hub assumes, the others assume too.
+    return assumed.length === 0 && isWorthSending(before, uses, this.#lists.groups)
+      ? uses.filter(isTracked)
+      : [];
+  }
+
+  /** Returns all uses. */
+  add(arriving: readonly RuleUse[], now: number): readonly RuleUse[] {
+    const row = this.#readRow();
+    const stored = row.flatMap(({ uses = [] }) => uses);
+    const fromOldHub = row
+      .filter(({ uses }) => uses === undefined)
+      .flatMap(({ id, since, previousId }) => [
+        ...(previousId === undefined ? [] : [createSecretUse(previousId, since)]),
+        createSecretUse(id, now),
+      ]);
+
+    const { groups } = this.#lists;
+    const uses = mergeUses(stored, [...fromOldHub, ...arriving], groups, now);
+    const isChanged = fromOldHub.length > 0 || JSON.stringify(uses) !== JSON.stringify(stored);
+    if (!isChanged || !(this.#recordsAll || row.length > 0 || isWorthStoring(uses, groups))) {
+      return stored;
+    }
+
+    this.#row = [{ ...USES_RECORD, uses }];
+    this.#kv.put(ROW, this.#row);
+    this.#list = undefined;
+    return uses;
+  }
+
+  get list(): FullList {
+    const sources = [this.#lists.groups, this.#networks.groups];
+    if (this.#list === undefined || sources.some((source, index) => source !== this.#sources[index])) {
+      this.#sources = sources;
+      const groups = sources.flat();
+      const uses = this.#readRow().flatMap(({ uses = [] }) => uses);
+      this.#checkedAt.clear();
+      this.#list = { id: hashVersion(JSON.stringify([groups, uses])), groups, uses };
+    }
+    return this.#list;
+  }
+
+  /** Reads all entries. */
+  report(now: EpochMs): GroupReport {
+    const { groups, uses } = this.list;
+    const counts = this.#lists.countWaiting(now);
+    const count = (group: ListedGroup): number =>
+      group.isNetwork ? this.#networks.countBans(group, now) : (counts.get(getGroupName(group)) ?? 0);
+    return { groups: groups.map((group) => ({ ...group, waiting: count(group) })), uses };
+  }
+
+  /** Returns the latest two secrets of each rule, as Workers of version 0.10.0 expect them. */
+  listSecrets(): readonly SecretRecord[] {
+    const { uses } = this.list;
+    const latest = new Map(uses.filter(({ rule }) => rule !== "").map((use) => [use.rule, use]));
+    return Array.from(latest.values(), ({ rule, secretId, since = 0 }) => {
+      const previous = uses.findLast((use) => use.secretId !== secretId && [rule, ""].includes(use.rule));
+      return { rule, id: secretId, since, previousId: previous?.secretId };
+    });
+  }
+}

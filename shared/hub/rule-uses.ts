@@ -1,0 +1,105 @@
+/**
+ * Keeps a hub's record of the rule ids and secrets that isolates run. While a rule has one group, the record never changes,
+ * so it costs no writes and no calls. Once it has several, the hubs tell each other until when each is in use.
+ */
+import { IDEMPOTENCY_TTL } from "../protocol/commands.ts";
+import { hasGroup, type ListedGroup, type RuleUse } from "../protocol/groups.ts";
+
+/** A connection marks its rules as used for this long, which bounds the writes. */
+export const USE_INTERVAL_MS = 6 * 3_600_000;
+
+/** The oldest uses are dropped first. */
+const USES_MAX = 1_024;
+
+const getName = ({ rule, version, secretId }: RuleUse): string => `${rule} ${version} ${secretId}`;
+
+/** True if two uses are different deployments of one rule. */
+function areRivals(one: RuleUse, other: RuleUse): boolean {
+  if (one.rule === "" || other.rule === "") {
+    return one.rule === other.rule ? false : one.secretId !== other.secretId;
+  }
+  return one !== other && (one.rule === other.rule || one.version === other.version);
+}
+
+function isContested(use: RuleUse, uses: readonly RuleUse[], groups: readonly ListedGroup[]): boolean {
+  const isOtherGroup = (group: ListedGroup): boolean =>
+    !group.isNetwork && (group.rule === use.rule || group.version === use.version) && !hasGroup(use, group);
+  return use.rule === "" || uses.some((other) => areRivals(use, other)) || groups.some(isOtherGroup);
+}
+
+/** A use is needed while its counts, top-ups and idempotency keys last, and while it says how a group's keys are formed. */
+function isNeeded(
+  use: RuleUse,
+  uses: readonly RuleUse[],
+  groups: readonly ListedGroup[],
+  now: number,
+): boolean {
+  const windows = (use.rule === "" ? uses : [use]).map(({ unlistedMs }) => unlistedMs);
+  if ((use.usedUntil ?? now) + Math.max(IDEMPOTENCY_TTL, ...windows) > now) {
+    return true;
+  }
+
+  const isLastOfId = uses.findLast(({ version }) => version === use.version) === use;
+  return groups.some(
+    (group) => !group.isNetwork && (hasGroup(use, group) || (isLastOfId && group.version === use.version)),
+  );
+}
+
+/** Starts to track the uses that have got a rival, and stops tracking those that have lost their last one. */
+const updateTracking = (uses: readonly RuleUse[], groups: readonly ListedGroup[], now: number): RuleUse[] =>
+  uses.map((use) => {
+    const { usedUntil = now, since = now, ...untracked } = use;
+    return isContested(use, uses, groups) ? { ...untracked, usedUntil, since } : untracked;
+  });
+
+/**
+ * Returns the stored uses after isolates have connected, or after another hub has sent its own.
+ * @param arriving those without `usedUntil` are in use now
+ */
+export function mergeUses(
+  stored: readonly RuleUse[],
+  arriving: readonly RuleUse[],
+  groups: readonly ListedGroup[],
+  now: number,
+): readonly RuleUse[] {
+  const byName = new Map(updateTracking(stored, groups, now).map((use) => [getName(use), use]));
+  for (const use of arriving) {
+    const known = byName.get(getName(use));
+    const { usedUntil = 0, since } = known ?? {};
+    const renewed = use.usedUntil ?? (usedUntil > now ? usedUntil : now + USE_INTERVAL_MS);
+    // An untracked use has been in use until now, as far as this hub knows.
+    const knownUntil = known !== undefined && usedUntil === 0 ? now : usedUntil;
+    byName.set(getName(use), { ...use, usedUntil: Math.max(knownUntil, renewed), since: since ?? use.since });
+  }
+
+  const merged = updateTracking([...byName.values()], groups, now);
+  const needed = merged.filter((use) => isNeeded(use, merged, groups, now));
+  return updateTracking(needed.slice(-USES_MAX), groups, now);
+}
+
+/** False if the hubs' lists would tell a later deployment all that it has to know about these uses. */
+export const isWorthStoring = (uses: readonly RuleUse[], groups: readonly ListedGroup[]): boolean =>
+  uses.some(
+    (use) =>
+      use.unlistedMs > 0 ||
+      (isTracked(use) && (use.rule !== "" || groups.length > 0)) ||
+      groups.some(({ version, keyId, isNetwork }) => version === use.version && !keyId && !isNetwork),
+  );
+
+export const isTracked = ({ since }: RuleUse): boolean => since !== undefined;
+
+/**
+ * The other hubs have to learn of each deployment that has a rival. They need to know how long it stays in use only if
+ * entries could be retired.
+ */
+export function isWorthSending(
+  before: readonly RuleUse[],
+  after: readonly RuleUse[],
+  groups: readonly ListedGroup[],
+): boolean {
+  const tracked = after.filter(isTracked);
+  const known = new Map(before.filter(isTracked).map((use) => [getName(use), use.usedUntil]));
+  const isNews = (use: RuleUse): boolean =>
+    !known.has(getName(use)) || (groups.length > 0 && known.get(getName(use)) !== use.usedUntil);
+  return tracked.some(isNews) && (groups.length > 0 || tracked.some(({ rule }) => rule !== ""));
+}

@@ -1,0 +1,53 @@
+/**
+ * What an account remembers about the entries that it has shared or adopted. The notes are stored among the idempotency
+ * records, because they have to outlast a write by an owner of version 0.10.0, and expire in the same way.
+ */
+import { IDEMPOTENCY_TTL } from "../../protocol/commands.ts";
+import { after, type EpochMs } from "../../time.ts";
+import type { Account, IdempotencyRecord } from "../account.ts";
+import { listRecords } from "../commands/idempotency.ts";
+
+/** A ban or an override that the account has shared or adopted. */
+export const SEEN = "seen";
+/** The top-ups of another account that have been added to this one. */
+export const ADOPTED_TOP_UP = "adopted-top-up";
+/** The part of the current period's top-ups that was adopted. */
+export const ADOPTED_SUM = "adopted-sum";
+/** The highest count of another account that has been merged into this one. */
+export const ADOPTED_COUNT = "adopted-count";
+
+export const isNote = ([, type]: IdempotencyRecord): boolean => type === SEEN || type.startsWith("adopted-");
+
+export const listNotes = (account: Account, noteType: string, now: EpochMs): IdempotencyRecord[] =>
+  listRecords(account, now).filter(([, type]) => type === noteType);
+
+/** Returns the amount of a record, or 0 if there is none. */
+export const readAmount = (account: Account, id: string, now: EpochMs): number =>
+  listRecords(account, now).find(([other]) => other === id)?.[2] ?? 0;
+
+/** Adds records, or replaces those with the same ID. */
+export function writeRecords(account: Account, records: readonly IdempotencyRecord[], now: EpochMs): void {
+  const byId = new Map([...listRecords(account, now), ...records].map((record) => [record[0], record]));
+  account.idempotency = [...byId.values()].sort((a, b) => a[3] - b[3]);
+}
+
+export function deleteNote(account: Account, id: string): void {
+  account.idempotency = account.idempotency?.filter(([other]) => other !== id);
+}
+
+export const listSeen = (account: Account, now: EpochMs): string[] =>
+  listNotes(account, SEEN, now).map(([id]) => id);
+
+/** Returns true if one of the entries is new. */
+export function markSeen(account: Account, ids: readonly string[], now: EpochMs): boolean {
+  const seen = listSeen(account, now);
+  const added = ids.filter((id) => !seen.includes(id));
+  if (added.length > 0) {
+    writeRecords(
+      account,
+      added.map((id) => [id, SEEN, 0, after(now, IDEMPOTENCY_TTL)]),
+      now,
+    );
+  }
+  return added.length > 0;
+}

@@ -1,0 +1,6 @@
+import { ALGORITHMS } from "../../algorithms/table.ts";
+import type { Rule } from "../rule-types.ts";
+
+/** Top-ups and credits need regular periods. */
+export const canHaveCredits = ({ algorithm, align }: Rule): boolean =>
+  ALGORITHMS[algorithm].hasFixedWindows && align !== "first-request";
