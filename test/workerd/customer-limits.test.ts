@@ -226,7 +226,7 @@ describe("a function", () => {
   );
 
   it.each([
-    ["limit", "500", 'returned "500", not a number or undefined'],
+    ["limit", "pro", 'returned "pro", not a number or undefined'],
     ["limit", false, "returned false, not a number or undefined"],
     ["plan", { plan: "pro" }, "not a string or undefined"],
     ["key", {}, "not a string, a number, REFUSE or undefined"],
