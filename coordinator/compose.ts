@@ -114,5 +114,9 @@ function createObjectClass(
       socket.close(code === 1005 || code === 1006 ? 1000 : code);
       this.#roles.onSocketClose(socket);
     }
+
+    override webSocketError(socket: WebSocket): void {
+      this.#roles.onSocketClose(socket);
+    }
   };
 }

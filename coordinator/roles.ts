@@ -64,9 +64,10 @@ export class ObjectRoles {
     return this.#loadHub();
   }
 
-  /** Notifies the hub only if it is loaded. One that has hibernated has nothing in memory about the connection. */
+  /** A hub that has hibernated is loaded only if the socket holds unwritten reports (`plugins/metrics/parked-reports.ts`). */
   onSocketClose(socket: WebSocket): void {
-    this.#hub?.onSocketClose(socket);
+    const holdsReports = this.#hub === undefined && Array.isArray(socket.deserializeAttachment());
+    (holdsReports ? this.#loadHub() : this.#hub)?.onSocketClose(socket);
   }
 
   #loadHub(): HubRole {

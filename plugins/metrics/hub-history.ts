@@ -8,8 +8,8 @@
  *    episodes:most      the older denial periods with the most denials
  *    changes            manual changes
  *
- * The current minute is stored in the same row as the reports that it was built from, so nothing is lost or
- * counted twice. Completed minutes go into a ring of rows, so a busy day needs no more rows than a quiet one.
+ * The latest minutes are stored in the same row as the reports that they were built from, so nothing is lost or
+ * counted twice. They then go into a ring of rows together, so a busy day needs no more rows than a quiet one.
  */
 
 import * as v from "valibot";
@@ -61,6 +61,9 @@ export const CHANGES_MAX = 256;
  */
 export const ACTIVE_CHANGES_MAX = 1_024;
 
+/** The completed minutes stay with the reports until their hour ends, or until they have this size. */
+const RECENT_MINUTES_BYTES = 8_000;
+
 /** The spans of one hour or day. `number` counts those hours or days since the Unix epoch. */
 interface SpansRow {
   readonly number: number;
@@ -69,7 +72,10 @@ interface SpansRow {
 
 const currentStateSchema = v.object({
   minute: count,
+  // The sum of all minutes in this row, which version 0.10.0 takes for the current one.
   cells: v.instance(Uint8Array),
+  // Omitted if the row has only the current minute, which is the last one.
+  spans: v.exactOptional(v.array(v.tuple([count, count, count, v.instance(Uint8Array)]))),
   open: v.array(denialPeriodSchema),
   // Omitted if no client is limited.
   roster: v.exactOptional(limitedSetDeltaSchema),
@@ -82,7 +88,7 @@ export class HubHistory {
   readonly #kv: Kv;
   #cells = new MinuteCells();
   #minute = 0;
-  /** Completed minutes and denial periods that are not stored yet. */
+  /** Completed minutes and denial periods that are not in their own rows yet. */
   #completedMinutes: CountedSpan[] = [];
   #endedPeriods: DenialPeriod[] = [];
   /** The number of the current row of denial periods. */
@@ -97,14 +103,39 @@ export class HubHistory {
    * still in progress, which the caller stores in the same row as the reports.
    */
   store(now: EpochMs): Uint8Array {
-    for (const span of this.#completedMinutes.splice(0)) {
-      this.#appendSpan("minutes", 24, HOUR_MS, span);
-    }
+    this.#storeCompletedMinutes();
     this.#storeEndedPeriods([...this.#endedPeriods.splice(0), ...this.denialPeriods.drainEnded(now)]);
-    const [, , , cells] = this.#cells.toSpan(0);
+
+    const spans = [...this.#completedMinutes, this.#cells.toSpan(this.#minute * MINUTE_MS)];
+    const [, , , cells] = sumSpans(spans, 0);
     const roster = this.limitedClients.getDelta(NEVER, now);
-    const open = this.denialPeriods.serializeOpen();
-    return encode({ minute: this.#minute, cells, open, ...(roster.hashes.length > 0 && { roster }) });
+    return encode({
+      minute: this.#minute,
+      cells,
+      ...(spans.length > 1 && { spans }),
+      open: this.denialPeriods.serializeOpen(),
+      ...(roster.hashes.length > 0 && { roster }),
+    });
+  }
+
+  #storeCompletedMinutes(): void {
+    const currentHour = Math.floor((this.#minute * MINUTE_MS) / HOUR_MS);
+    const getHour = ([at]: CountedSpan): number => Math.floor(at / HOUR_MS);
+    const hours = new Set(this.#completedMinutes.map(getHour));
+    const hasEndedHour = [...hours].some((hour) => hour !== currentHour);
+    const bytes = this.#completedMinutes.reduce((sum, [, , , cells]) => sum + cells.length, 0);
+    if (!hasEndedHour && bytes < RECENT_MINUTES_BYTES) {
+      return;
+    }
+
+    for (const hour of hours) {
+      const spans = this.#completedMinutes.filter((span) => getHour(span) === hour);
+      this.#appendSpans("minutes", 24, hour, spans);
+    }
+    this.#completedMinutes = [];
+    if (hasEndedHour) {
+      this.#rollUpHours(currentHour);
+    }
   }
 
   /** Restores the result of `store`. */
@@ -114,7 +145,8 @@ export class HubHistory {
       return;
     }
     this.#minute = decoded.value.minute;
-    this.#cells.add(decoded.value.cells);
+    this.#completedMinutes = decoded.value.spans ?? [];
+    this.#cells.add(this.#completedMinutes.pop()?.[3] ?? decoded.value.cells);
     this.denialPeriods.restore(decoded.value.open);
     if (decoded.value.roster !== undefined) {
       this.limitedClients.merge(decoded.value.roster, now);
@@ -173,16 +205,15 @@ export class HubHistory {
     return isSooner;
   }
 
-  /** Adds a span to the row of its hour or day. */
-  #appendSpan(name: string, rows: number, lengthMs: number, span: CountedSpan): void {
-    const number = Math.floor(span[0] / lengthMs);
+  /** Adds spans to the row of the hour or day with this number. */
+  #appendSpans(name: string, rows: number, number: number, spans: readonly CountedSpan[]): void {
     const row = this.#kv.get(`${name}:${number % rows}`) as SpansRow | undefined;
     const isNew = row?.number !== number;
     // Sum up the hour before its row is overwritten.
     if (isNew && name === "minutes") {
       this.#rollUpHours(number);
     }
-    this.#kv.put(`${name}:${number % rows}`, { number, spans: [...(isNew ? [] : row.spans), span] });
+    this.#kv.put(`${name}:${number % rows}`, { number, spans: [...(isNew ? [] : row.spans), ...spans] });
   }
 
   /** Stores each completed hour as one span. */
@@ -194,11 +225,7 @@ export class HubHistory {
       if (number >= currentHour || isOld || known.has(number * HOUR_MS)) {
         continue;
       }
-      const sum = new MinuteCells();
-      for (const [, , , cells] of spans) {
-        sum.add(cells);
-      }
-      this.#appendSpan("hours", 8, DAY_MS, sum.toSpan(number * HOUR_MS));
+      this.#appendSpans("hours", 8, Math.floor(number / 24), [sumSpans(spans, number * HOUR_MS)]);
     }
   }
 
@@ -378,6 +405,14 @@ export class HubHistory {
   #getCurrentSpans(): readonly CountedSpan[] {
     return this.#cells.isEmpty ? [] : [this.#cells.toSpan(this.#minute * MINUTE_MS)];
   }
+}
+
+function sumSpans(spans: readonly CountedSpan[], at: number): CountedSpan {
+  const sum = new MinuteCells();
+  for (const [, , , cells] of spans) {
+    sum.add(cells);
+  }
+  return sum.toSpan(at);
 }
 
 const decodePeriods = (stored: readonly Uint8Array[]) =>

@@ -7,7 +7,13 @@ import type { Kv } from "../../coordinator/kv.ts";
 import { Budget } from "../../shared/budget.ts";
 import { type EpochMs, epochMs } from "../../shared/time.ts";
 import { decodeReport, encodeReport, type Receipt, type Report } from "./logic/report.ts";
-import { type LastReport, REPORT_ROWS_PER_SECOND, type Reports } from "./logic/reports.ts";
+import {
+  type LastReport,
+  REPORT_ROWS_PER_SECOND,
+  REPORTER_RETENTION,
+  REPORTERS_MAX,
+  type Reports,
+} from "./logic/reports.ts";
 
 /**
  * The number of writes that an idle hub may make in a burst. A busy hub is limited to REPORT_ROWS_PER_SECOND
@@ -58,6 +64,7 @@ export class ReportStore {
   readonly #storage: Kv;
   readonly #reports: Reports;
   readonly #derived: DerivedState | undefined;
+  readonly #onWritten: (() => void) | undefined;
   readonly #budget = new Budget(REPORT_ROWS_BURST, REPORT_ROWS_PER_SECOND);
   readonly #departureBudget = new Budget(DEPARTURE_ROWS_BURST, DEPARTURE_ROWS_PER_SECOND);
   /** Encoded reports, so that each is encoded once. */
@@ -67,10 +74,19 @@ export class ReportStore {
     string,
     { readonly receipt: Receipt; readonly onReceipt: ReceiptCallback }
   >();
+  /** The sources whose last report is not written yet. */
+  readonly #unwritten = new Set<string>();
   #isDirty = false;
   #rowCount = 0;
 
-  constructor({ kv }: { readonly kv: Kv }, reports: Reports, now: EpochMs, derived?: DerivedState) {
+  constructor(
+    { kv }: { readonly kv: Kv },
+    reports: Reports,
+    now: EpochMs,
+    derived?: DerivedState,
+    onWritten?: () => void,
+  ) {
+    this.#onWritten = onWritten;
     this.#storage = kv;
     this.#derived = derived;
     this.#reports = reports;
@@ -95,23 +111,40 @@ export class ReportStore {
    * receipt.
    */
   store(report: Report, now: EpochMs): Receipt {
-    this.#isDirty = this.#reports.addReport(report, now) || this.#isDirty;
+    this.add(report, now);
     this.#save(now);
     return this.#reports.buildReceipt(report);
   }
 
+  /** Adds a report to the next write. */
+  add(report: Report, now: EpochMs): void {
+    if (this.#reports.addReport(report, now)) {
+      this.#unwritten.add(report.source);
+      this.#isDirty = true;
+    }
+  }
+
   /**
-   * Accepts a report that arrived over a WebSocket. The write and the receipt are deferred if the write
-   * budget is exhausted.
+   * Accepts a report that arrived over a WebSocket. The write and the receipt are deferred if the report is parked, or if
+   * the write budget is exhausted.
    */
-  enqueue(report: Report, onStored: ReceiptCallback, now: EpochMs): void {
-    this.#isDirty = this.#reports.addReport(report, now) || this.#isDirty;
-    this.#pendingReceipts.set(report.source, {
-      receipt: this.#reports.buildReceipt(report),
-      onReceipt: onStored,
-    });
-    if (!this.#isDirty || this.#budget.take(now)) {
+  enqueue(report: Report, onStored: ReceiptCallback, now: EpochMs, isParked = false): void {
+    this.add(report, now);
+    this.#sendWhenWritten(this.#reports.buildReceipt(report), onStored);
+
+    if (isParked && this.#unwritten.has(report.source)) {
+      // No report has the number 0, so this acknowledges nothing.
+      onStored({ source: report.source, seq: 0, parked: report.seq });
+    } else if (!isParked && this.#isDirty && this.#budget.take(now)) {
       this.#save(now);
+    }
+  }
+
+  #sendWhenWritten(receipt: Receipt, onReceipt: ReceiptCallback): void {
+    if (this.#unwritten.has(receipt.source)) {
+      this.#pendingReceipts.set(receipt.source, { receipt, onReceipt });
+    } else {
+      onReceipt(receipt);
     }
   }
 
@@ -126,8 +159,15 @@ export class ReportStore {
     }
   }
 
-  get hasRows(): boolean {
-    return this.#rowCount > 0;
+  /** Called when no connection is left to hold the parked reports. */
+  onLastDisconnect(now: EpochMs): void {
+    if (this.#budget.take(now) || this.#departureBudget.take(now)) {
+      this.#save(now);
+    }
+  }
+
+  get isEmpty(): boolean {
+    return this.#rowCount === 0 && !this.#isDirty;
   }
 
   /** Stores everything, regardless of the budget. */
@@ -149,14 +189,10 @@ export class ReportStore {
    * Resends the last receipt to an isolate that has just connected, because its previous connection may have
    * closed before the receipt arrived.
    */
-  resendReceipt(source: string, onStored: ReceiptCallback, now: EpochMs): void {
+  resendReceipt(source: string, onStored: ReceiptCallback): void {
     const receipt = this.#reports.findReceipt(source);
-    if (receipt === undefined) {
-      return;
-    }
-    this.#pendingReceipts.set(source, { receipt, onReceipt: onStored });
-    if (!this.#isDirty) {
-      this.#save(now);
+    if (receipt !== undefined) {
+      this.#sendWhenWritten(receipt, onStored);
     }
   }
 
@@ -165,6 +201,9 @@ export class ReportStore {
       this.#write(now);
     }
     this.#isDirty = false;
+    this.#unwritten.clear();
+    this.#onWritten?.();
+
     // The platform holds these messages back until the row is durable.
     for (const { receipt, onReceipt: onStored } of this.#pendingReceipts.values()) {
       onStored(receipt);
@@ -179,9 +218,14 @@ export class ReportStore {
   }
 
   #write(now: EpochMs): void {
-    if (this.#reports.size > UNARCHIVED_MAX) {
+    // Waiting for twice the retention lets many isolates share the row that archiving writes.
+    const { size } = this.#reports;
+    const [oldest] = this.#reports.listReporters();
+    const isOverdue = size > UNARCHIVED_MAX && now - (oldest?.seenAt ?? now) >= 2 * REPORTER_RETENTION;
+    if (isOverdue || size > REPORTERS_MAX) {
       this.#archive(now);
     }
+
     const previousRowCount = this.#rowCount;
     this.#rowCount = 0;
     const derived = this.#derived?.store(now);

@@ -29,6 +29,8 @@ interface SocketServer extends Actor {
 
 export interface ServerSocket {
   readonly connection: Connection;
+  /** Always OPEN, because an object lists no other socket. */
+  readonly readyState: 1;
   send(frame: Frame): void;
   close(code?: number): void;
   serializeAttachment(value: unknown): void;
@@ -62,6 +64,7 @@ export class Connection {
 
   readonly server: ServerSocket = {
     connection: this,
+    readyState: 1,
     send: (frame) => {
       if (this.#peer.hasEnded) {
         return void this.#object.tagsByConnection.delete(this);

@@ -1,6 +1,6 @@
 /** The metrics reports of isolates: how a hub stores them across restarts, and streams them to the dashboard. */
 
-import { evictDurableObject } from "cloudflare:test";
+import { evictDurableObject, runInDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { describe, expect, it, vi } from "vitest";
 import { LimitedClientSet } from "../../plugins/metrics/logic/limited-client-set.ts";
@@ -96,11 +96,36 @@ describe("a hub", () => {
     webSocket.send(buildReport(1, 10));
     // Binary messages carry announcements. The receipt is a text message.
     const receipt = await next((data) => typeof data === "string");
-    expect(parseReceipt(String(receipt))).toEqual({ source: "isolate.1", seq: 1 });
+    expect(parseReceipt(String(receipt))).toEqual({ source: "isolate.1", seq: 0, parked: 1 });
     expect((await hub.metrics()).unlimited).toBe(10);
     const closed = new Promise((resolve) => webSocket.addEventListener("close", ({ code }) => resolve(code)));
     webSocket.send("hello");
     expect(await closed).toBe(1008);
+  });
+
+  it("parks a report without a row, passes it on when its connection closes, and writes it after the last one", async () => {
+    const hub = createHub();
+    const open = () => connect(hub, "/watch?schema=3", (data) => data);
+    const countRows = () =>
+      runInDurableObject(hub, (_, { storage }) => [...storage.kv.list({ prefix: "reporters:" })].length);
+    const close = async ({ socket }: Awaited<ReturnType<typeof open>>): Promise<void> => {
+      const closed = new Promise((resolve) => socket.addEventListener("close", resolve));
+      socket.close(1000);
+      await closed;
+    };
+    const [first, second] = [await open(), await open()];
+
+    first.socket.send(buildReport(1, 10));
+    await first.next((data) => typeof data === "string");
+    await evictDurableObject(hub);
+    await close(first);
+    await evictDurableObject(hub);
+    expect([(await hub.metrics()).unlimited, await countRows()]).toEqual([10, 0]);
+
+    await evictDurableObject(hub);
+    await close(second);
+    await evictDurableObject(hub);
+    expect([(await hub.metrics()).unlimited, await countRows()]).toEqual([10, 1]);
   });
 
   it("tells all isolates to take turns once they exceed its budget for reports", async () => {

@@ -25,6 +25,11 @@ export class MemorySocket {
     this.#listeners.push([type, listener]);
   }
 
+  /** OPEN or CLOSED. */
+  get readyState(): number {
+    return this.#peer === undefined ? 3 : 1;
+  }
+
   accept(): void {
     for (const dispatch of this.#held ?? []) {
       void Promise.resolve().then(dispatch);

@@ -27,21 +27,10 @@ export const REPORT_BUSY_REQUESTS = 32;
 export const REPORT_INTERVAL_MAX: DurationMs = durationMs(28_000);
 
 /**
- * A hub writes up to three rows for a report, which cost as much as three requests. After its first reports,
- * an isolate with few requests therefore reports only this often, unless an operator has recently looked at
- * it.
- */
-export const REPORT_INTERVAL_QUIET: DurationMs = durationMs(900_000);
-export const REPORTS_PROMPT = 3;
-
-/**
- * A report is repeated or replaced at this interval until its receipt arrives. A hub that is over its budget of rows has the report
+ * A report is repeated or replaced at this interval until the hub has stored or parked it. Until then, the hub has the report
  * only in memory, and would lose it by hibernating after 10 s without a message.
  */
 export const REPORT_REPEAT_INTERVAL: DurationMs = durationMs(8_000);
-
-/** An isolate reports promptly for this long after an operator has used the dashboard or the API. */
-const OBSERVED_FOR: DurationMs = durationMs(900_000);
 
 /** The maximum number of unacknowledged reports. After that, the last one is resent. */
 export const REPORTS_UNACKED_MAX = 64;
@@ -74,12 +63,12 @@ export class Reporter {
    */
   #generation = 1;
   #seq = 0;
-  /** The number of reports that were stored, over all tallies. */
-  #storedReports = 0;
   /** Unacknowledged reports, oldest first. */
   #unacked: readonly UnackedReport[] = [];
   /** The last report, unless it may have been lost. */
   #inFlight: UnackedReport | undefined;
+  /** The last report that the hub has parked. */
+  #parked: UnackedReport | undefined;
   /** The part of this tally that the hub has stored. */
   #acked: TallySnapshot | undefined;
   #ackedBuiltAt: EpochMs = NEVER;
@@ -102,10 +91,7 @@ export class Reporter {
     return `${this.#isolate}.${this.#generation}`;
   }
 
-  /**
-   * Returns how long new counts may be batched, or `undefined` if there are none or they can wait for a later
-   * connection.
-   */
+  /** Returns how long new counts may be batched, or `undefined` if there are none. */
   getInterval(now: EpochMs): DurationMs | undefined {
     const { requests, hasChanges } = this.#tally.diffSince(this.#inFlight?.snapshot ?? this.#acked);
     if (this.isWatched(now) && (hasChanges || this.#isDirty)) {
@@ -114,20 +100,10 @@ export class Reporter {
     if (requests >= REPORT_BUSY_REQUESTS) {
       return REPORT_INTERVAL_MIN;
     }
-    if (this.#inFlight !== undefined) {
+    if (this.#inFlight !== undefined && this.#inFlight !== this.#parked) {
       return REPORT_REPEAT_INTERVAL;
     }
-    if (!hasChanges) {
-      return undefined;
-    }
-
-    const canWait =
-      this.#storedReports >= REPORTS_PROMPT &&
-      this.#unacked.length === 0 &&
-      between(this.#watchedUntil, now) >= OBSERVED_FOR &&
-      // The clock may have been set back.
-      Math.abs(between(this.#ackedBuiltAt, now)) < REPORT_INTERVAL_QUIET;
-    return canWait ? undefined : REPORT_INTERVAL_MAX;
+    return hasChanges ? REPORT_INTERVAL_MAX : undefined;
   }
 
   /** Returns the report to send now: the same bytes as the last one if nothing is new. */
@@ -209,10 +185,14 @@ export class Reporter {
   }
 
   /** If the hub has archived this tally, the next tally starts with the counts that were not stored. */
-  #onReceipt({ source, seq, putAway = false }: Receipt): void {
+  #onReceipt({ source, seq, putAway = false, parked }: Receipt): void {
     if (source !== this.source || this.#unacked.length === 0) {
       return;
     }
+    if (this.#inFlight?.seq === parked) {
+      this.#parked = this.#inFlight;
+    }
+
     const stored = this.#unacked.find((pending) => pending.seq === seq);
     // The receipt is a duplicate, or refers to a report that was never sent.
     if (stored === undefined && !putAway) {
@@ -223,7 +203,6 @@ export class Reporter {
       this.#inFlight = undefined;
     }
     if (stored !== undefined) {
-      this.#storedReports += 1;
       this.#acked = stored.snapshot;
       this.#ackedBuiltAt = stored.builtAt;
     }

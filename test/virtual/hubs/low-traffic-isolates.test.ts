@@ -1,15 +1,7 @@
 /** When a low-traffic isolate connects to its hub and reports its counts, and how soon bans and rule changes reach it. */
 import { describe, expect, it } from "vitest";
-import { REPORTS_PROMPT } from "../../../plugins/metrics/logic/reporter.ts";
-import { type Deployment, MINUTE, SECOND } from "../support/deployment.ts";
-import {
-  AS_ADMIN,
-  CLIENT_IP,
-  callApi,
-  countReported,
-  deployRule,
-  getStatuses,
-} from "../support/single-rule.ts";
+import { type Deployment, type Isolate, MINUTE, SECOND } from "../support/deployment.ts";
+import { CLIENT_IP, callApi, countReported, deployRule, getStatuses } from "../support/single-rule.ts";
 
 /** The local allowance covers every request of these tests. */
 const HIGH_THRESHOLD = { limit: 1_000, threshold: 100 };
@@ -76,30 +68,63 @@ it("a disconnected isolate rejects no request under a limit that has been raised
 });
 
 describe("metrics", () => {
-  /** Returns an isolate that has used up its prompt reports. Each request opens a connection. */
-  async function startReportedIsolate() {
-    const { site, isolate } = await deployRule(HIGH_THRESHOLD);
-    for (let count = 1; count <= REPORTS_PROMPT + 1; count += 1) {
-      await isolate.fetch();
-      await site.advance(2 * MINUTE);
-      expect(await countReported(isolate)).toBe(Math.min(count, REPORTS_PROMPT));
-    }
-    return { site, isolate };
-  }
+  const countHubRows = (site: Deployment): number => site.platform.takeMeter().hub.rowsWritten;
 
-  it("of a low-traffic isolate are reported every 15 minutes, after its first reports", async () => {
-    const { site, isolate } = await startReportedIsolate();
-    await site.advance(15 * MINUTE);
-    await isolate.fetch();
-    await isolate.drain();
-    expect(await countReported(isolate)).toBe(REPORTS_PROMPT + 2);
+  it("count every visit to a lone isolate that is then evicted, with about one row per visit", async () => {
+    const { site, isolate } = await deployRule(HIGH_THRESHOLD);
+    for (let visit = 0; visit < 30; visit++) {
+      await getStatuses(isolate, 4);
+      await site.advance(MINUTE);
+    }
+    isolate.evict();
+
+    expect(countHubRows(site)).toBeLessThan(35);
+    const reader = site.startIsolate();
+    expect(await countReported(reader)).toBe(120);
+    const { minutes } = await reader.object("weur").history(0);
+    expect(minutes.map(([, requests]) => requests)).toEqual(Array(30).fill(4));
   });
 
-  it("are reported by an isolate that serves the API, without waiting for another request", async () => {
-    const { isolate } = await startReportedIsolate();
-    expect((await isolate.fetch("/_onecount/metrics", AS_ADMIN)).status).toBe(200);
-    await isolate.drain();
-    expect(await countReported(isolate)).toBe(REPORTS_PROMPT + 1);
+  it("of overlapping connections outlast the hub's hibernation and evictions, and share their rows", async () => {
+    const { site } = await deployRule(HIGH_THRESHOLD);
+    const isolates: Isolate[] = [];
+    // The hub hibernates between two visits.
+    for (let visit = 0; visit < 60; visit++) {
+      isolates.push(site.startIsolate());
+      await isolates.at(-1)?.fetch("/", { ip: `192.0.2.${visit}` });
+      await site.advance(13 * SECOND);
+      isolates.at(-3)?.evict();
+    }
+    await site.advance(MINUTE);
+
+    expect(countHubRows(site)).toBeLessThan(20);
+    expect(await countReported(site.startIsolate())).toBe(60);
+  });
+
+  it("that a reset of the hub has lost are reported again, and count once", async () => {
+    const { site, isolate } = await deployRule(HIGH_THRESHOLD);
+    const other = site.startIsolate();
+    await isolate.fetch();
+    await site.advance(20 * SECOND);
+    await other.fetch();
+    await site.advance(15 * SECOND);
+    expect(await countReported(other)).toBe(1);
+
+    site.resetObjects("hub");
+    await isolate.fetch();
+    await site.advance(MINUTE);
+    expect(await countReported(other)).toBe(3);
+  });
+
+  it("of a burst that does not fit into an attachment are complete", async () => {
+    const { site } = await deployRule(HIGH_THRESHOLD);
+    for (let index = 0; index < 90; index++) {
+      await site.startIsolate().fetch("/", { ip: `192.0.2.${index}` });
+    }
+    await site.advance(MINUTE);
+    site.evictIsolates();
+
+    expect(await countReported(site.startIsolate())).toBe(90);
   });
 
   it("move to the nearest hub once a request shows the isolate's location, and count nothing twice", async () => {

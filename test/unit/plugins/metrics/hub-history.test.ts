@@ -318,7 +318,8 @@ describe("the per-minute counts", () => {
     const isolates = ["LHR", "CDG", "FRA", "AMS"].slice(0, cases(4)).map((pop) => new Isolate(pop, pop));
     const days = [0, 1].map((day) => {
       const before = hub.storage.writes;
-      for (let minute = 0; minute < 1_440; minute += 1) {
+      // An hour gets its row when it has ended, so each day is measured in the first minute of the next one.
+      for (let minute = day; minute <= 1_440; minute += 1) {
         hub.now = later(T0, day * 24 * HOUR_MS + minute * MINUTE_MS);
         for (const [at, isolate] of isolates.entries()) {
           for (let index = 0; index < 20 / isolates.length; index += 1) {
@@ -339,7 +340,7 @@ describe("the per-minute counts", () => {
     expect(second.bytes).toBeLessThan(1.05 * first.bytes);
     expect(second.written).toBeLessThan(1.01 * first.written);
     const { minutes, hours, episodes } = hub.history.getHistory(0, hub.now);
-    expect(minutes).toHaveLength(1_440);
+    expect(minutes).toHaveLength(1_441);
     expect(episodes.length).toBeGreaterThan(3_800);
     expect(hours.slice(0, 2)).toEqual([
       [T0, 60 * 23, 60 * 3],

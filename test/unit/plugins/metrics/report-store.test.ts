@@ -36,7 +36,7 @@ class Isolate {
   connect(hub: Hub, now: EpochMs): void {
     this.disconnect();
     this.#endsAt = epochMs(now + 27_000);
-    hub.store.resendReceipt(this.reporter.source, this.#onReceipt, now);
+    hub.store.resendReceipt(this.reporter.source, this.#onReceipt);
     this.#scheduler.begin(now, this.#endsAt);
   }
 
@@ -158,7 +158,7 @@ describe("reports that isolates send to a hub", () => {
       further: [6, 7],
     };
     hub.store.store({ ...createNthReport(1), ...counted, rules: [rule] }, epochMs(T0));
-    const later = epochMs(T0 + REPORTER_RETENTION);
+    const later = epochMs(T0 + 2 * REPORTER_RETENTION);
     // With fewer isolates, archiving would not be worth its write.
     for (let n = 2; n <= 17; n += 1) {
       hub.store.store(createNthReport(n), later);
@@ -175,19 +175,19 @@ describe("reports that isolates send to a hub", () => {
     const receipts: string[] = [];
     const onReceipt = ({ source, seq }: Receipt) => receipts.push(`${source} ${seq}`);
     hub.store.store(createNthReport(1), epochMs(T0));
-    hub.store.resendReceipt("r1.1", onReceipt, epochMs(T0));
+    hub.store.resendReceipt("r1.1", onReceipt);
     expect(receipts).toEqual(["r1.1 1"]);
     // The write budget is used up, so the next report has to wait.
     for (let number = 2; hub.storage.writes <= REPORT_ROWS_BURST; number += 1) {
       hub.store.enqueue(createNthReport(number), () => {}, epochMs(T0));
     }
     hub.store.enqueue(createNthReport(99), () => {}, epochMs(T0));
-    hub.store.resendReceipt("r99.1", onReceipt, epochMs(T0));
+    hub.store.resendReceipt("r99.1", onReceipt);
     expect(receipts).toEqual(["r1.1 1"]);
     hub.store.enqueue(createNthReport(100), () => {}, epochMs(T0 + 20_000));
     expect(receipts).toEqual(["r1.1 1", "r99.1 1"]);
     // No isolate has reported under this name.
-    hub.store.resendReceipt("r0.1", onReceipt, epochMs(T0));
+    hub.store.resendReceipt("r0.1", onReceipt);
     expect(receipts).toHaveLength(2);
   });
 
