@@ -1,7 +1,8 @@
 /**
- * An open dashboard in virtual time, showing the overview. It has the page's real state and loaders, and calls them as
- * `plugins/dashboard/page/store.ts` does, so it sends the same requests as a browser.
+ * An open dashboard in virtual time. It has the page's real state and loaders, and calls them as
+ * `plugins/dashboard/page/store.ts` and the views do, so it sends the same requests as a browser.
  */
+import { createListSource } from "../../plugins/dashboard/page/bans/ban-list.ts";
 import { EventStreamReader } from "../../plugins/dashboard/page/stream/event-stream.ts";
 import { createState, type State } from "../../plugins/dashboard/page/stream/state.ts";
 import { applyMessage } from "../../plugins/dashboard/page/stream/state-updates.ts";
@@ -10,32 +11,83 @@ import {
   type HistoryLoaderOptions,
 } from "../../plugins/dashboard/page/traffic/history-loader.ts";
 import { RuleTraffic } from "../../plugins/dashboard/page/traffic/rule-traffic.ts";
+import { floorTime, HOUR_MS } from "../../plugins/dashboard/page/traffic/traffic.ts";
+import { createUsageSource, getMonth } from "../../plugins/dashboard/page/traffic/usage-report.ts";
+import { ViewLoader, type ViewSource } from "../../plugins/dashboard/page/view-loader.ts";
 import type { LiveMessage } from "../../shared/protocol/dashboard-stream.ts";
+
+/** `past` is the overview with a selected bar of its chart, and `panel` is the side panel of a client. */
+export const OPEN_VIEWS = ["overview", "past", "clients", "rules", "bans", "usage", "panel"] as const;
+export type OpenView = (typeof OPEN_VIEWS)[number];
+
+/** The client in the panel. */
+export const SELECTED_CLIENT = { rule: "main", key: "10.255.255.255" };
+
+/** Sends an authorized request to a route of the HTTP API, such as `live`. With a body, it is a `POST`. */
+type CallApi = (route: string, body?: object) => Promise<Response>;
 
 export class VirtualDashboard {
   readonly state: State = createState();
   readonly ruleTraffic: RuleTraffic;
   /** The number of requests for the history. */
   queries = 0;
+  /** The loaders of the open view. */
+  readonly loaders: readonly ViewLoader<unknown>[];
   readonly #history: HistoryLoader;
-  readonly #get: (route: string) => Promise<Response>;
+  readonly #get: CallApi;
+  readonly #view: OpenView;
+  readonly #openedAt: number;
 
-  /** @param get sends an authorized request to a route of the HTTP API, such as `live` */
-  constructor(get: (route: string) => Promise<Response>, now: () => number) {
+  constructor(get: CallApi, now: () => number, view: OpenView = "overview") {
     this.#get = get;
+    this.#view = view;
+    this.#openedAt = now();
     const options: HistoryLoaderOptions = {
       state: this.state,
       query: (params) => this.#query(params),
       now,
       onUpdate: () => undefined,
+      setTimeout: (run) => run(),
     };
     this.#history = new HistoryLoader(options);
     this.ruleTraffic = new RuleTraffic(options);
+    this.loaders = this.#listSources().map((source) => new ViewLoader(source, now, options.onUpdate));
+  }
+
+  #listSources(): readonly ViewSource<unknown>[] {
+    const get = async (route: string): Promise<Response> => {
+      const response = await this.#get(route);
+      if (!response.ok) {
+        throw new Error(`${route} has the status ${response.status}`);
+      }
+      return response;
+    };
+
+    switch (this.#view) {
+      case "bans":
+        return (["blocks", "overrides"] as const).map((name) =>
+          createListSource(this.state, get, name, undefined),
+        );
+      case "usage":
+        return [createUsageSource(this.state, get, { rule: "customers", ...getMonth(this.#openedAt, 0) })];
+      default:
+        return [];
+    }
+  }
+
+  /** Does what the open view does when it is rendered, which the page does every second. */
+  render(): void {
+    for (const loader of this.loaders) {
+      loader.poll();
+    }
+    if (this.#view === "past") {
+      this.#history.getCellsAt({ at: floorTime(this.#openedAt, HOUR_MS) - HOUR_MS, lengthMs: HOUR_MS });
+    }
   }
 
   /** Reads one stream until it ends or fails. */
   async readStream(): Promise<void> {
-    const response = await this.#get("live");
+    const response = await this.#get("live", this.#view === "panel" ? SELECTED_CLIENT : undefined);
     if (!response.ok || response.body === null) {
       throw new Error(`The stream has the status ${response.status}`);
     }
@@ -55,7 +107,8 @@ export class VirtualDashboard {
     applyMessage(this.state, message);
     this.ruleTraffic.onMessage(message);
     this.#history.refreshIfDue();
-    if (this.#history.isReady) {
+    const needsTraffic = this.#view === "overview" || this.#view === "past";
+    if (needsTraffic && this.#history.isReady) {
       this.ruleTraffic.refreshIfDue(this.state.deployed.map(({ name }) => name));
     }
   }

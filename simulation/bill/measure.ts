@@ -8,6 +8,7 @@ import { Platform } from "../virtual-platform/platform.ts";
 import { VirtualDashboard } from "./dashboard.ts";
 import { HubLoad, type HubMeasurement, isHub, OBJECT_CAPACITY } from "./hub-load.ts";
 import type { Application, Limiter, WorkerInstance } from "./limiters.ts";
+import { addOperatorData } from "./operator-data.ts";
 import { DAY, MINUTE, SECOND, type Traffic, type Visit } from "./traffic.ts";
 
 export interface Workload extends Application {
@@ -105,6 +106,10 @@ class Run {
       await this.#useQuota(used);
     }
     const isolates = this.startIsolates(this.#workload.isolates);
+    const [operator] = isolates;
+    if (this.#workload.view !== undefined && operator?.callApi !== undefined) {
+      await addOperatorData(platform.clock, operator, platform.onError);
+    }
     const start = platform.clock.now;
     platform.clock.at(start + warmUpMs, { place: POPS[0] as Pop }, () => {
       platform.takeMeter();
@@ -159,10 +164,23 @@ class Run {
       return;
     }
 
-    const page = new VirtualDashboard(isolate.callApi, () => clock.now);
+    const page = new VirtualDashboard(isolate.callApi, () => clock.now, this.#workload.view);
     const read = (): void =>
       void page.readStream().then(() => clock.at(clock.now + SECOND, isolate, read), onError);
     clock.at(clock.now, isolate, read);
+
+    const render = (): void => {
+      page.render();
+      for (const { error } of page.loaders) {
+        if (error !== undefined) {
+          onError(new Error(error));
+        }
+      }
+      clock.at(clock.now + SECOND, isolate, render);
+    };
+    if (this.#workload.view !== undefined) {
+      clock.at(clock.now, isolate, render);
+    }
   }
 
   /** Bans a new client every 30 s. Its local allowance lets it pass any isolate that has not received the ban. */
@@ -204,6 +222,9 @@ class Run {
       const onDecided = (): void => {
         decidedAt ??= clock.now;
       };
+      if (visit.isBanned) {
+        isolate.ban?.(visit.client).catch(onError);
+      }
       isolate.handle(visit, onDecided).then((isAllowed) => {
         if (!isMeasured) {
           return;

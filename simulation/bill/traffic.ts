@@ -17,6 +17,10 @@ export interface Visit {
   /** How long the handler takes. */
   readonly handlerMs?: number;
   readonly status?: number;
+  /** Set for a call of a customer under the rule `customers`, which only a site with `view` has. */
+  readonly customer?: number;
+  /** The Worker's code bans the client during this request. */
+  readonly isBanned?: boolean;
 }
 
 export type Traffic = (random: Random, isolates: number) => readonly Visit[];

@@ -29,8 +29,11 @@ import { scrapeHub } from "./metrics.ts";
 /** The stream sends a heartbeat if it has sent nothing for this long. */
 export const LIVE_HEARTBEAT_INTERVAL: DurationMs = durationMs(5_000);
 
-/** How often accuracy statistics are sent. They change only when a window ends, and each rule costs a call. */
+/** How often accuracy statistics are sent while the site has traffic. They change only when a window ends. */
 export const LIVE_ACCURACY_INTERVAL: DurationMs = durationMs(60_000);
+
+/** Each rule costs a call, so many rules lengthen that interval. */
+const ACCURACY_INTERVAL_PER_RULE: DurationMs = durationMs(20_000);
 
 /**
  * A stream ends after this time or this number of subrequests, because a request may make only 1,000. The
@@ -79,6 +82,8 @@ class LiveStream {
   #controller: ReadableStreamDefaultController<Uint8Array> | undefined;
   #calls = 0;
   #lastSentAt = 0;
+  /** When a hub last sent a message. */
+  #changedAt = 0;
   readonly #watch: ClientWatch | undefined;
   /** The last message about the selected client. */
   #client: LiveClient | undefined;
@@ -119,17 +124,21 @@ class LiveStream {
     await Promise.all([...hubs, this.#tick(endsAt), this.#pollAccuracy()]);
   }
 
-  /** Sends the accuracy statistics periodically. */
+  /** Sends the accuracy statistics at first, and again after the hubs have reported something new. */
   async #pollAccuracy(): Promise<void> {
     const { env, api, config } = this.#context;
     if (!hasPlugin(config.plugins, "accuracy")) {
       return;
     }
-    while (this.#isOpen) {
-      const rules = summarizeRules(api.rules.all);
-      this.#calls += rules.length;
-      this.#send({ kind: "accuracy", at: Date.now(), rules: await fetchAccuracy(env, rules) });
-      await this.#sleep(LIVE_ACCURACY_INTERVAL);
+
+    const rules = summarizeRules(api.rules.all);
+    const intervalMs = Math.max(LIVE_ACCURACY_INTERVAL, rules.length * ACCURACY_INTERVAL_PER_RULE);
+    for (let fetchedAt = 0; this.#isOpen; await this.#sleep(intervalMs)) {
+      if (this.#changedAt >= fetchedAt) {
+        fetchedAt = Date.now();
+        this.#calls += rules.length;
+        this.#send({ kind: "accuracy", at: fetchedAt, rules: await fetchAccuracy(env, rules) });
+      }
     }
   }
 
@@ -179,6 +188,7 @@ class LiveStream {
   async #forwardMessages(socket: WebSocket): Promise<void> {
     const ended = new Promise<void>((resolve) => {
       socket.addEventListener("message", ({ data }) => {
+        this.#changedAt = Date.now();
         this.#watch?.onMessage(JSON.parse(data as string), Date.now());
         this.#write(omitTokenGuesses(data as string));
       });

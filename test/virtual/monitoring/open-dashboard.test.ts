@@ -1,10 +1,10 @@
 /** What an open dashboard costs, and what it shows if its stream is cut again and again. */
-import { expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import { buildModel } from "../../../plugins/dashboard/page/model.ts";
 import { buildBars, RANGES, sumTraffic } from "../../../plugins/dashboard/page/traffic/traffic.ts";
-import { VirtualDashboard } from "../../../simulation/bill/dashboard.ts";
+import { type OpenView, VirtualDashboard } from "../../../simulation/bill/dashboard.ts";
 import { deploy, MINUTE, SECOND } from "../support/deployment.ts";
-import { ADMIN_TOKEN, AS_ADMIN } from "../support/single-rule.ts";
+import { ADMIN_TOKEN, AS_ADMIN, callApi } from "../support/single-rule.ts";
 
 async function start(options: object = {}) {
   const site = await deploy({
@@ -48,6 +48,61 @@ it("without traffic, an open dashboard neither calls a hub nor keeps one awake",
   site.platform.takeMeter();
   await site.advance(8 * MINUTE);
   expect(site.platform.takeMeter().hub).toMatchObject({ awakeMs: 0, calls: 0, connections: 0 });
+});
+
+describe("a view with data of its own", () => {
+  async function open(view: OpenView) {
+    const site = await deploy({
+      rules: {
+        main: { match: { path: "/" }, limit: 1_000, window: "1m" },
+        customers: { match: false, limit: 1_000, window: "month", usage: true },
+      },
+      env: { ADMIN_TOKEN },
+    });
+    const isolate = site.startIsolate();
+    const get = (route: string) => isolate.fetch(`/_onecount/v1/${route}`, AS_ADMIN);
+    const page = new VirtualDashboard(get, () => site.now, view);
+    const watch = async (ms: number): Promise<void> => {
+      for (const until = site.now + ms; site.now < until; ) {
+        page.render();
+        await site.advance(SECOND);
+      }
+    };
+
+    void page.readStream();
+    await watch(3 * MINUTE);
+    return { site, isolate, watch, loader: page.loaders[0] };
+  }
+
+  it.each(["past", "bans", "usage"] as const)("calls no object while nothing changes: %s", async (view) => {
+    const { site, watch } = await open(view);
+    const calls = site.network.calls().length;
+    await watch(6 * MINUTE);
+    expect(
+      site.network
+        .calls()
+        .slice(calls)
+        .map(({ method }) => method),
+    ).toEqual([]);
+  });
+
+  it.each([
+    ["block", { rule: "main", key: "203.0.113.9", seconds: 3_600 }],
+    ["import", { blocks: [{ rule: "main", key: "203.0.113.9", until: "forever" }] }],
+    ["import", { blocks: [{ rule: "main", key: "203.0.113.0/24", until: "forever" }] }],
+  ])("shows another operator's %s of %j within seconds", async (route, body) => {
+    const { isolate, watch, loader } = await open("bans");
+    await callApi(isolate, route, body);
+    await watch(5 * SECOND);
+    expect(loader?.data).toHaveProperty("rows.length", 1);
+  });
+
+  it("shows a customer's first usage after about a minute", async () => {
+    const { isolate, watch, loader } = await open("usage");
+    await isolate.limiter.limit("customers", "acme");
+    await watch(70 * SECOND);
+    expect(loader?.data).toMatchObject({ clients: [{ allowed: 1 }] });
+  });
 });
 
 it("an isolate that connects long after the dashboard opened is shown within seconds", async () => {

@@ -34,6 +34,7 @@ async function executeOne(
   const sentAt = store.now;
   const { kind: what, ...fields } = { ...action, ...getAuthor(store) };
   const result = await executeAction(store.requireAccess(), client, { kind: what, ...fields });
+  store.state.ownCommands += 1;
   const { rule, key, hash } = client;
   if (hash !== null && !result.keptLongerBan) {
     store.state.everywhere.addOwnChange(
@@ -150,6 +151,7 @@ export async function changeGroup(
   }
   const hash = JSON.stringify(common);
   if (reached > kept) {
+    store.state.ownCommands += 1;
     store.state.everywhere.addOwnChange(
       { ...toChangeFields(fields), hash, key: hash, clients: reached - kept, at: store.now, by: "you" },
       sentAt,

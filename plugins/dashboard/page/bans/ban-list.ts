@@ -6,13 +6,16 @@ import { type BlockEntry, type ListName, PAGE_SIZE_MAX } from "../../../../share
 import { WHOLE_SITE } from "../../../../shared/rules/lists/site-bans.ts";
 import { reviveUnlimited } from "../../../../shared/unlimited.ts";
 import type { ActiveManualChange } from "../../logic/global-view.ts";
-import { type ApiAccess, fetchRoute } from "../admin.ts";
 import { listDenialPeriods } from "../clients/denial-history.ts";
 import type { SelectedClient } from "../clients/selected-client.ts";
 import type { State } from "../stream/state.ts";
+import type { GetRoute, ViewSource } from "../view-loader.ts";
 import { parseClientName } from "./site-ban.ts";
 
 const PAGES_MAX = 10;
+
+/** A hub reads ahead for each page, and a client can have an entry for each of its plans. */
+const ROWS_PER_ENTRY = 2;
 
 /** Clocks differ, and banning a group takes several calls. So its bans may end this much later than its change. */
 const GROUP_SLACK_MS = 60_000;
@@ -43,11 +46,25 @@ export interface LoadedList {
 
 type ListEntry = BlockEntry & { readonly limit?: number };
 
-export async function fetchList(
-  access: ApiAccess,
+/** Changes with every command and import that the stream shows, and after the stream has missed some. */
+function getListVersion({ everywhere, limited, importedEntries, gaps }: State): string {
+  const lastChangeAt = everywhere.listChanges().reduce((last, { at }) => Math.max(last, at), 0);
+  const [nearest] = limited.values();
+  return [lastChangeAt, nearest?.networksId, importedEntries, gaps.traffic].join();
+}
+
+export const createListSource = (
+  state: State,
+  get: GetRoute,
   name: ListName,
   rule: string | undefined,
-): Promise<LoadedList> {
+): ViewSource<LoadedList> => ({
+  load: () => fetchList(get, name, rule),
+  countRows: ({ rows }) => ROWS_PER_ENTRY * rows.length,
+  getVersion: () => getListVersion(state),
+});
+
+async function fetchList(get: GetRoute, name: ListName, rule: string | undefined): Promise<LoadedList> {
   // A client has an entry for each plan with its own counter, and an action applies to all of them.
   const rows = new Map<string, BanRow>();
   let cursor: string | null = "";
@@ -57,7 +74,7 @@ export async function fetchList(
       ...(rule && { rule }),
       ...(cursor && { cursor }),
     });
-    const response = await fetchRoute(access, `${name}?${query}`);
+    const response = await get(`${name}?${query}`);
     const body = JSON.parse(await response.text(), reviveUnlimited) as Record<
       ListName,
       readonly ListEntry[]

@@ -118,6 +118,7 @@ function applyAnnouncements(
     return [];
   }
   state.announcements += fresh.length;
+  state.importedEntries += fresh.filter(({ isImported }) => isImported).length;
   return fresh;
 }
 

@@ -52,6 +52,10 @@ export interface State {
   readonly everywhere: GlobalView;
   /** Announcements since the page was opened. */
   announcements: number;
+  /** The imported bans and overrides that the stream has announced. No manual change records them. */
+  importedEntries: number;
+  /** The commands that this page has sent. */
+  ownCommands: number;
   /** For the selected rule, or for all. */
   series: Series;
 }
@@ -74,6 +78,8 @@ export const createState = (): State => ({
   accuracy: null,
   everywhere: new GlobalView(),
   announcements: 0,
+  importedEntries: 0,
+  ownCommands: 0,
   series: new Series(),
 });
 

@@ -4,6 +4,7 @@ import type { Cell, HistoryView } from "../../../../shared/protocol/dashboard-st
 import { createCachedHistory, mergeHistory } from "../clients/denial-history.ts";
 import type { State } from "../stream/state.ts";
 import { Series } from "./series.ts";
+import type { Span } from "./traffic.ts";
 
 const MINUTE_MS = 60_000;
 /**
@@ -21,12 +22,16 @@ export interface HistoryLoaderOptions {
   /** The Worker's clock. */
   now(): number;
   onUpdate(): void;
+  /** Replaces the browser's timer. */
+  readonly setTimeout?: (run: () => void, ms: number) => void;
 }
 
 export class HistoryLoader {
   readonly #options: HistoryLoaderOptions;
   /** The decisions in the minutes and hours that have been viewed. */
   readonly #cellsByTime = new Map<number, readonly Cell[]>();
+  /** The times whose span was not over when it was loaded, or could not be loaded. */
+  readonly #incompleteTimes = new Set<number>();
   #requestedTime: number | undefined;
   #isReady = false;
   #ruleFilter: string | undefined;
@@ -72,8 +77,10 @@ export class HistoryLoader {
       return;
     }
     this.#nextAt = now + MINUTE_MS;
-    // A minute may have been loaded before it was over.
-    this.#cellsByTime.clear();
+    for (const time of this.#incompleteTimes) {
+      this.#cellsByTime.delete(time);
+    }
+    this.#incompleteTimes.clear();
 
     const { traffic, periods } = this.#options.state.gaps;
     const gaps = traffic + periods;
@@ -131,14 +138,17 @@ export class HistoryLoader {
   }
 
   /**
-   * Returns the decisions in the minute or hour that began at this time, and loads them if necessary. The
+   * Returns the decisions in a minute or an hour, and loads them if necessary. The
    * result is empty while they are loading.
    */
-  getCellsAt(time: number): readonly Cell[] {
+  getCellsAt({ at: time, lengthMs }: Span): readonly Cell[] {
     const known = this.#cellsByTime.get(time);
     if (known === undefined && this.#requestedTime !== time) {
       this.#requestedTime = time;
-      setTimeout(() => void this.#loadCells(time), DEBOUNCE_MS);
+      (this.#options.setTimeout ?? setTimeout)(
+        () => void this.#loadCells(time, time + lengthMs),
+        DEBOUNCE_MS,
+      );
     }
     return this.#filterCells(known ?? []);
   }
@@ -147,18 +157,21 @@ export class HistoryLoader {
     return this.#ruleFilter === undefined ? cells : cells.filter(([, rule]) => rule === this.#ruleFilter);
   }
 
-  async #loadCells(time: number): Promise<void> {
+  async #loadCells(time: number, end: number): Promise<void> {
     if (this.#requestedTime !== time) {
       return;
     }
-    const cells = await this.#fetchCells(time).catch(() => undefined);
+
+    const isOver = this.#options.now() > end;
+    const byRegion = await this.#options.query<readonly Cell[]>(`at=${time}`).catch(() => ({}));
     if (this.#requestedTime === time) {
       this.#requestedTime = undefined;
     }
-    if (cells === undefined) {
-      return;
+
+    this.#cellsByTime.set(time, Object.values<readonly Cell[]>(byRegion).flat());
+    if (!isOver || !REGIONS.every((region) => region in byRegion)) {
+      this.#incompleteTimes.add(time);
     }
-    this.#cellsByTime.set(time, cells);
     this.#options.onUpdate();
   }
 }

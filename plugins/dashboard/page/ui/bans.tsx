@@ -8,19 +8,25 @@ import type { ListName } from "../../../../shared/protocol/list-entries.ts";
 import { isNetworkHash } from "../../../../shared/protocol/network-bans.ts";
 import { escapeUnsafe } from "../../../../shared/quote.ts";
 import { isOneClient, WHOLE_SITE } from "../../../../shared/rules/lists/site-bans.ts";
-import { isUnlimited } from "../admin.ts";
+import { fetchRoute, isUnlimited } from "../admin.ts";
 import { describeRules } from "../bans/action-notice.ts";
 import { changeClient, changeGroup } from "../bans/actions.ts";
-import { addReadableKeys, type BanRow, buildBanRows, fetchList, type LoadedList } from "../bans/ban-list.ts";
+import {
+  addReadableKeys,
+  type BanRow,
+  buildBanRows,
+  createListSource,
+  type LoadedList,
+} from "../bans/ban-list.ts";
 import { formatCount, getErrorMessage, pluralize } from "../format.ts";
 import { formatAuthor, formatCommonAttributes, formatQuota, formatTimeOfDay } from "../phrases.ts";
+import type { ViewLoader } from "../view-loader.ts";
 import { Card, type Column, Empty, Key, Pill, sortRows, Table, useSorting } from "./common.tsx";
 import { type Dashboard, useDashboard } from "./context.ts";
+import { DataAge, useViewLoader } from "./data-age.tsx";
 import { NetworkForm } from "./network-form.tsx";
 
 const ROWS_MAX = 100;
-/** The list is also loaded whenever the stream reports a change. */
-const POLL_INTERVAL_MS = 30_000;
 
 const TEXTS = {
   blocks: {
@@ -64,34 +70,22 @@ const describeTarget = ({ target, shownAs }: BanRow): string =>
     ? formatKey((shownAs ?? target.client).key)
     : pluralize(target.hashes.length, "similar client");
 
-/** Loads a list, and loads it again after a change. Code can ban clients constantly, so loads never overlap. */
-function useList(name: ListName): { readonly list?: LoadedList; readonly error?: string } {
-  const { store, model } = useDashboard();
-  const [loaded, setLoaded] = useState<{ readonly list?: LoadedList; readonly error?: string }>({});
-  const last = useRef({ version: "", nextAt: 0 }).current;
-  const lastChangeAt = Math.max(0, ...store.state.everywhere.listChanges().map(({ at }) => at));
-  const version = `${lastChangeAt} ${Math.floor(model.now / POLL_INTERVAL_MS)}`;
+/** Loads a list. The operator's own commands show at once, whatever the loader's budget. */
+function useList(name: ListName): ViewLoader<LoadedList> {
+  const { store } = useDashboard();
+  const { state, ui } = store;
+  const loader = useViewLoader(name, () =>
+    createListSource(state, (route) => fetchRoute(store.requireAccess(), route), name, ui.ruleFilter),
+  );
 
-  // This runs after every render, and the dashboard renders at least once a second.
+  const shownCommands = useRef(state.ownCommands);
   useEffect(() => {
-    const startedAt = performance.now();
-    if (version === last.version || startedAt < last.nextAt) {
-      return;
+    if (shownCommands.current !== state.ownCommands) {
+      shownCommands.current = state.ownCommands;
+      loader.refresh();
     }
-
-    Object.assign(last, { version, nextAt: Infinity });
-    void fetchList(store.requireAccess(), name, store.ui.ruleFilter)
-      .then(
-        (list) => setLoaded({ list }),
-        (error: unknown) => setLoaded({ error: getErrorMessage(error) }),
-      )
-      .then(() => {
-        // A long list is loaded less often.
-        last.nextAt = startedAt + 2 * (performance.now() - startedAt);
-      });
   });
-
-  return loaded;
+  return loader;
 }
 
 function buildColumns(
@@ -149,7 +143,9 @@ function ListCard({ name }: { readonly name: ListName }): VNode {
   const [sorting, setSorting] = useSorting();
   const [filter, setFilter] = useState("");
   const [isAdding, setAdding] = useState(false);
-  const { list, error } = useList(name);
+  const loader = useList(name);
+  const { error } = loader;
+  const list = error === undefined ? loader.data : undefined;
 
   const changes = model.activeChanges.filter(
     (change) => change.what === what && (ui.ruleFilter ?? change.rule) === change.rule,
@@ -170,6 +166,7 @@ function ListCard({ name }: { readonly name: ListName }): VNode {
       hint={hint}
       actions={
         <>
+          <DataAge loader={loader} name={`${noun}s`} />
           {hasFilterField && <FilterField noun={noun} filter={filter} setFilter={setFilter} />}
           {name === "blocks" && state.mayChange && (
             <button type="button" onClick={() => setAdding(true)}>

@@ -51,7 +51,7 @@ export function OverviewView(): VNode {
   const { past, ui } = store;
   const bars = store.getBars();
   const span = past && findBusiestSpan(store.getTraffic(ui.ruleFilter) ?? [], past);
-  const decisions = span && summarizePastDecisions(store.history.getCellsAt(span.at), span.lengthMs);
+  const decisions = span && summarizePastDecisions(store.history.getCellsAt(span), span.lengthMs);
   const { lines } = model.shown;
   // A group must not be pushed out by single clients, because it is usually the attack.
   const groups = lines.filter(({ kind }) => kind === "group").slice(0, 2);

@@ -1,9 +1,18 @@
 /** The usage of each client in a month, for rules that record it. */
-import type { VNode } from "preact";
-import { useEffect, useState } from "preact/hooks";
+import type { ComponentChildren, VNode } from "preact";
+import { useState } from "preact/hooks";
 import { fetchRoute } from "../admin.ts";
-import { formatCount, formatPercent, getErrorMessage, pluralize } from "../format.ts";
-import { type Bar, DAY_MS } from "../traffic/traffic.ts";
+import { formatCount, formatPercent, pluralize } from "../format.ts";
+import { DAY_MS } from "../traffic/traffic.ts";
+import {
+  buildUsageRoute,
+  type ClientUsage,
+  createUsageSource,
+  getMonth,
+  type UsageQuery,
+  type UsageSummary,
+} from "../traffic/usage-report.ts";
+import type { ViewLoader } from "../view-loader.ts";
 import { BarChart, Legend } from "./chart.tsx";
 import {
   Card,
@@ -19,30 +28,10 @@ import {
   useSorting,
 } from "./common.tsx";
 import { useDashboard, useTask } from "./context.ts";
+import { DataAge, useViewLoader } from "./data-age.tsx";
 
 const ROWS_MAX = 100;
-/** Collectors receive new data at this interval. */
-const POLL_INTERVAL_MS = 10_000;
 const MONTHS = 12;
-
-interface UsageReport {
-  /** `null` if only one of the two collectors was reachable. */
-  readonly differs: readonly string[] | null;
-  /** The number of clients whose latest usage may be missing. */
-  readonly pending?: number;
-  readonly usage: readonly {
-    readonly key: string;
-    readonly from: string;
-    readonly admitted: number;
-    readonly denied: number;
-  }[];
-}
-
-interface ClientUsage {
-  readonly key: string;
-  allowed: number;
-  rejected: number;
-}
 
 const monthFormat = new Intl.DateTimeFormat("en", { month: "long", year: "numeric", timeZone: "UTC" });
 const dayFormat = new Intl.DateTimeFormat("en", { month: "short", day: "numeric", timeZone: "UTC" });
@@ -76,33 +65,59 @@ export function UsageView(): VNode {
       </div>
     );
   }
-  const today = new Date(model.now);
-  const getMonthStart = (ago: number): number => Date.UTC(today.getUTCFullYear(), today.getUTCMonth() - ago);
-  const [from, to] = [getMonthStart(monthsAgo), getMonthStart(monthsAgo - 1)];
-  const route = `usage?${new URLSearchParams({ rule, from: new Date(from).toISOString(), to: new Date(to).toISOString() })}`;
+
+  const query = { rule, ...getMonth(model.now, monthsAgo) };
+  return (
+    <MonthUsage query={query}>
+      <Select
+        label="Rule with usage"
+        isLabelHidden
+        value={rule}
+        options={rules.map((name) => [name, `Rule: ${name}`])}
+        onChange={setSelected}
+      />
+      <Select
+        label="Month"
+        isLabelHidden
+        value={monthsAgo}
+        options={Array.from({ length: MONTHS }, (_, ago) => [
+          ago,
+          monthFormat.format(getMonth(model.now, ago).from),
+        ])}
+        onChange={setMonthsAgo}
+      />
+    </MonthUsage>
+  );
+}
+
+/** @param children the fields that select the query */
+function MonthUsage({
+  query,
+  children,
+}: {
+  readonly query: UsageQuery;
+  readonly children: ComponentChildren;
+}): VNode {
+  const { store } = useDashboard();
+  const { rule, from } = query;
+  const route = buildUsageRoute(query);
+  const loader = useViewLoader(route, () =>
+    createUsageSource(store.state, (path) => fetchRoute(store.requireAccess(), path), query),
+  );
+
   return (
     <>
       <div class="toolbar">
-        <Select
-          label="Rule with usage"
-          isLabelHidden
-          value={rule}
-          options={rules.map((name) => [name, `Rule: ${name}`])}
-          onChange={setSelected}
-        />
-        <Select
-          label="Month"
-          isLabelHidden
-          value={monthsAgo}
-          options={Array.from({ length: MONTHS }, (_, ago) => [ago, monthFormat.format(getMonthStart(ago))])}
-          onChange={setMonthsAgo}
-        />
-        <ExportButton
-          route={route}
-          fileName={`usage-${rule}-${new Date(from).toISOString().slice(0, 7)}.csv`}
-        />
+        {children}
+        <div class="actions">
+          <DataAge loader={loader} name="usage" />
+          <ExportButton
+            route={route}
+            fileName={`usage-${rule}-${new Date(from).toISOString().slice(0, 7)}.csv`}
+          />
+        </div>
       </div>
-      <Report key={route} route={route} from={from} to={to} />
+      <Report key={route} loader={loader} from={from} />
     </>
   );
 }
@@ -118,77 +133,22 @@ function ExportButton({ route, fileName }: { readonly route: string; readonly fi
     setTimeout(() => URL.revokeObjectURL(href), 60_000);
   };
   return (
-    <div class="actions">
+    <>
       <ErrorText text={task.error && `The export failed: ${task.error}`} />
       <button type="button" aria-disabled={task.isRunning} onClick={() => task.run(download)}>
         Export CSV
       </button>
-    </div>
+    </>
   );
 }
 
-interface UsageSummary {
-  readonly days: readonly Bar[];
-  /** The highest usage first. */
-  readonly clients: readonly ClientUsage[];
-  readonly isComplete: boolean;
-  /** The past days on which the collectors disagree. */
-  readonly differingDays: readonly string[];
-  readonly pending: number;
-}
-
-function summarize({ usage, differs, pending = 0 }: UsageReport, from: number, to: number): UsageSummary {
-  const days = Array.from({ length: (to - from) / DAY_MS }, (_, day) => ({
-    at: from + day * DAY_MS,
-    requests: 0,
-    rejected: 0,
-  }));
-  const byKey = new Map<string, ClientUsage>();
-  for (const { key, from: start, admitted, denied } of usage) {
-    const day = days[Math.floor((Date.parse(start) - from) / DAY_MS)];
-    if (day === undefined) {
-      continue;
-    }
-    day.requests += admitted + denied;
-    day.rejected += denied;
-    const client = byKey.get(key) ?? { key, allowed: 0, rejected: 0 };
-    byKey.set(key, client);
-    client.allowed += admitted;
-    client.rejected += denied;
-  }
-  const clients = [...byKey.values()].sort((a, b) => b.allowed - a.allowed || b.rejected - a.rejected);
-  const today = new Date().toISOString().slice(0, 10);
-  const differingDays = (differs ?? []).map((time) => time.slice(0, 10)).filter((day) => day < today);
-  return { days, clients, isComplete: differs !== null, differingDays, pending };
-}
-
-function Report({
-  route,
-  from,
-  to,
-}: {
-  readonly route: string;
+interface ReportProps {
+  readonly loader: ViewLoader<UsageSummary>;
   readonly from: number;
-  readonly to: number;
-}): VNode {
-  const { store } = useDashboard();
-  const [summary, setSummary] = useState<UsageSummary | undefined>(undefined);
-  const [error, setError] = useState<string | undefined>(undefined);
-  useEffect(() => {
-    const load = async (): Promise<void> => {
-      try {
-        const response = await fetchRoute(store.requireAccess(), route);
-        setSummary(summarize((await response.json()) as UsageReport, from, to));
-        setError(undefined);
-      } catch (thrown) {
-        setError(getErrorMessage(thrown));
-      }
-    };
-    void load();
-    const timer = setInterval(() => document.hidden || void load(), POLL_INTERVAL_MS);
-    return () => clearInterval(timer);
-  }, [store, route, from, to]);
-  const problem = error && `Reason: ${error}. The dashboard tries again every 10 seconds.`;
+}
+
+function Report({ loader: { data: summary, error }, from }: ReportProps): VNode {
+  const problem = error && `Reason: ${error}. The dashboard keeps trying.`;
   if (summary === undefined || summary.clients.length === 0) {
     return (
       <div class="card">
