@@ -1,14 +1,14 @@
 /** Reads a list with one key on each line, or a CSV file with any common separator. */
 import { CsvError, parse } from "csv-parse/sync";
 import { quote } from "../../../shared/quote.ts";
+import { type ColumnChoices, FileProblem, findColumns, findMeaning } from "./columns.ts";
 import {
   type Cells,
-  FileProblem,
-  findColumns,
-  getField,
+  countColumns,
   hasPrefix,
   isAddress,
   readRows,
+  removeComment,
   type Table,
 } from "./rows.ts";
 
@@ -27,7 +27,7 @@ interface Candidate {
   readonly brokenLine?: number;
 }
 
-export function readTextTable(text: string): Table {
+export function readTextTable(text: string, choices: ColumnChoices): Table {
   const lines = text.split(/\r\n?|\n/);
   // Excel reads and sometimes writes this line.
   const declared = /^"?sep=(.)"?\s*$/.exec(lines[0] ?? "")?.[1];
@@ -36,7 +36,7 @@ export function readTextTable(text: string): Table {
   const isComment = ({ number }: Cells): boolean => COMMENT.test(lines[number - 1] ?? "");
   const { separator, records, brokenLine } = separators
     .map((one) => splitCells(source, one))
-    .map((candidate) => ({ ...candidate, score: rate(candidate.records, isComment) }))
+    .map((candidate) => ({ ...candidate, score: rate(candidate.records, isComment, choices) }))
     .reduce((best, candidate) => (candidate.score > best.score ? candidate : best));
   if (brokenLine !== undefined) {
     throw new FileProblem(
@@ -44,18 +44,34 @@ export function readTextTable(text: string): Table {
     );
   }
 
-  const header = findHeader(records, isComment);
+  const header = findHeader(records, isComment, choices);
   const names = header?.cells ?? [];
-  const content = records.filter((record) => !isComment(record) && `${record.cells}` !== `${names}`);
-  const columns = findColumns(names);
-  const keyColumn = columns.get("key") ?? findAddressColumn(content);
+  // A comment may contain the separator, so a line that has only an IP address and a comment is one cell.
+  const joinComment = (record: Cells): Cells => {
+    const line = (lines[record.number - 1] ?? "").trim();
+    const address = removeComment(line, false);
+    return !header && address !== line && !address.includes(separator)
+      ? { ...record, cells: [line] }
+      : record;
+  };
+  const content = records
+    .filter((record) => !isComment(record) && `${record.cells}` !== `${names}`)
+    .map(joinComment);
+  const columns = findColumns(header?.cells ?? Array<string>(countColumns(content)).fill(""), choices);
+  const keyColumn = columns.fields.get("key") ?? findAddressColumn(content);
   if (keyColumn === undefined && content.some(({ cells }) => cells.slice(1).some(Boolean))) {
     throw new FileProblem(
-      'has several columns, but no IP addresses and no column named "key". Add a header row, such as key,rule,until',
+      'has several columns, but no IP addresses and no column named "key". Add a header row, such as key,rule,until, or pass --column 1=key',
     );
   }
-  columns.set("key", keyColumn ?? 0);
-  const start = header?.number ?? findFirstLine(content, keyColumn);
+  if (
+    !columns.fields.has("key") &&
+    [...columns.fields.values(), ...columns.ignored].includes(keyColumn ?? 0)
+  ) {
+    throw new FileProblem('has no column named "ip" or "key". Select one with --column NAME=key');
+  }
+  columns.fields.set("key", keyColumn ?? 0);
+  const start = header?.number ?? findFirstLine(content, findAddressColumn(content));
   const titles = content.filter(({ number }) => number < start);
   const { rows, notes } = readRows(names, columns, content.slice(titles.length));
   return {
@@ -102,21 +118,33 @@ function splitCells(source: string, separator: string): Candidate {
 const cleanCell = (cell: string): string => cell.trim().replace(/^="(.*)"$/, "$1");
 
 /** The right separator gives the most known column names, or else the most cells that are just an IP address. */
-function rate(records: readonly Cells[], isComment: (record: Cells) => boolean): number {
-  const known = findHeader(records, isComment)?.cells.filter(getField).length ?? 0;
+function rate(
+  records: readonly Cells[],
+  isComment: (record: Cells) => boolean,
+  choices: ColumnChoices,
+): number {
+  const names = findHeader(records, isComment, choices)?.cells ?? [];
+  const known = names.filter((name) => findMeaning(name, choices)).length;
   const isWhole = (cell: string): boolean => isAddress(cell) && !/[\s,;|]/.test(cell);
-  return known + records.filter(({ cells }) => cells.some(isWhole)).length / (records.length + 1);
+  // Without a header or IP addresses, only the columns that the options name show the separator.
+  const hasChosen = [...choices.keys()].every((choice) => !(Number(choice) > countColumns(records)));
+  const addresses = records.filter(({ cells }) => cells.some(isWhole)).length;
+  return Number(hasChosen) + known + addresses / (records.length + 1);
 }
 
 /** Returns the row with the most known column names, among the rows before the first IP address. */
-function findHeader(records: readonly Cells[], isComment: (record: Cells) => boolean): Cells | undefined {
+function findHeader(
+  records: readonly Cells[],
+  isComment: (record: Cells) => boolean,
+  choices: ColumnChoices,
+): Cells | undefined {
   let [header, mostKnown]: [Cells | undefined, number] = [undefined, 0];
   for (const [index, record] of records.slice(0, TITLE_ROWS_MAX).entries()) {
     const { cells } = record;
     if (!isComment(record) && cells.some(isAddress)) {
       break;
     }
-    const fields = cells.map(getField);
+    const fields = cells.map((cell) => findMeaning(cell, choices));
     const known = fields.filter(Boolean).length;
     // A title such as `Author,Dana` may stand above the IP addresses.
     const isMisplaced =

@@ -19,7 +19,7 @@ export function parseEnd(text: string): End {
   if (/^(?:forever|never|permanent)$/.test(value)) {
     return "forever";
   }
-  const duration = parseDuration(value);
+  const duration = parseCompoundDuration(value);
   if (duration !== undefined && duration > 0) {
     return Math.ceil(duration / 1_000);
   }
@@ -30,6 +30,14 @@ export function parseEnd(text: string): End {
     );
   }
   return new Date(time).toISOString();
+}
+
+/** Also parses a sum such as `3h58m12s`, as programs in Go print it, or `1 day 2 hours`. */
+function parseCompoundDuration(value: string): number | undefined {
+  // Go prints nanoseconds, and an end needs only whole seconds.
+  const parts = value.replace(/(\.\d{3})\d+s$/, "$1s").split(/(?<=[a-z]),? ?(?=\d)/);
+  const total = parts.reduce((sum, part) => sum + (parseDuration(part) ?? Number.NaN), 0);
+  return Number.isNaN(total) ? undefined : total;
 }
 
 const pad = (value: number | string): string => `${value}`.padStart(2, "0");

@@ -1,5 +1,6 @@
 /** The files that `onecount import` reads, as people, spreadsheets and other tools write them. */
 import { describe, expect, it } from "vitest";
+import type { ColumnChoices } from "../../../../../cli/operate/import/columns.ts";
 import { type Defaults, planImport } from "../../../../../cli/operate/import/plan.ts";
 
 const NOW = Date.UTC(2027, 0, 1);
@@ -8,6 +9,8 @@ const [A, B, C] = ["203.0.113.5", "203.0.113.6", "2001:db8::7"];
 
 const plan = (file: string | Buffer, defaults: Defaults = FLAGS) =>
   planImport(Buffer.from(file), defaults, NOW);
+const planWith = (file: string, choices: Record<string, string>) =>
+  planImport(Buffer.from(file), FLAGS, NOW, new Map(Object.entries(choices)) as ColumnChoices);
 const ban = (key: string, until = "forever", rule = "login") => ({ rule, key, until });
 
 /** Changes that leave any text file's meaning alone. */
@@ -36,24 +39,37 @@ describe("a list of IP addresses", () => {
   it.each([
     ["plain", `${A}\n${B}\n${C}`],
     ["with blanks and quotes", `  ${A}\t\n"${B}"\n ${C} \n`],
-    ["with comments", `# Blocked by Zoë, "ops"\n${A} # scraper, again\n// old\n${B}#bot\n${C} seen twice\n`],
+    [
+      "with comments",
+      `# Blocked by Zoë, "ops"\n${A} # scraper, again\n// old\n${B}#bot\n${C} (seen twice)\n`,
+    ],
     [
       "in the style of Spamhaus",
       `; DROP List\n; Expires: Sat, 2 Jan\n${A}/32 ; SBL1\n${B} ; SBL2\n${C} ; SBL3\n`,
     ],
-    ["with scores", `# IP\tnumber of lists\n${A}\t9\n${B}\t8\n${C}\t3\n`],
     ["with ports", `[${C}]:443\n${A}:443\n${B}:8080\n`, [C, A, B]],
     ["with a header", `IP address\n${A}\n${B}\n${C}\n`],
     ["with trailing commas", `${A},\n${B},\n${C}\n`],
-    ["with row numbers", `1;${A}\n2;${B}\n3;${C}\n`],
-    ["below an unknown header", `Quelle;Grund\n${A};ä\n${B};b\n${C};c\n`],
-    ["below a title that has a column's name", `Author,Dana\n${A},a\n${B},b\n${C},c\n`],
-    ["as Cloudflare's CSV", `${A},scraper\n${B},"bot, like ${A}"\n${C}\n`],
   ])("%s", (_name, text, keys = [A, B, C]) => {
     expectInEveryEncoding(
       text,
       keys.map((key) => ban(key)),
     );
+  });
+
+  it.each([
+    ["with scores", `# IP\tnumber of lists\n${A}\t9\n${B}\t8\n${C}\t3\n`, "2"],
+    ["with row numbers", `1;${A}\n2;${B}\n3;${C}\n`, "1"],
+    ["below an unknown header", `Quelle;Grund\n${A};ä\n${B};b\n${C};c\n`, "2"],
+    ["below a header that an option names", `Quelle;Grund\n${A};ä\n${B};b\n${C};c\n`, "grund"],
+    ["below a title that has a column's name", `Author,Dana\n${A},a\n${B},b\n${C},c\n`, "2"],
+    ["as Cloudflare's CSV", `${A},scraper\n${B},"bot, like ${A}"\n${C}\n`, "2"],
+  ])("%s, once the other column is ignored", (_name, text, column) => {
+    expect(() => plan(text)).toThrow(/has the unknown column .*--ignore-column \d$/);
+    expect(planWith(text, { [column]: "ignored" })).toMatchObject({
+      entries: { blocks: [ban(A), ban(B), ban(C)] },
+      problems: [],
+    });
   });
 
   const items = [A, B].map((ip, id) => ({
@@ -123,6 +139,7 @@ describe("a CSV file", () => {
     ],
     ...["2027-01-15T01:00:00+01:00", "2027-01-15 00:00:00+00", "Fri, 15 Jan 2027 00:00:00 GMT"],
     ...["1799971200", "1799971200000", "14d", "2 Weeks"],
+    ...["335h58m120s", "335h59m59.999999999s", "1 week 7 days", "13d 24h"],
   ])("with the end %s", (end) => {
     expect(plan(`ip;until\n${A};${end}`).entries.blocks).toEqual([ban(A, "2027-01-15T00:00:00.000Z")]);
   });
@@ -184,9 +201,9 @@ it("imports a row whose reason is too long or wrongly encoded, and says so", () 
 });
 
 it("reports the lines, columns and options that it ignores", () => {
-  expect(plan(`Bans\nip,rule,until,source\n${A},login,forever,bot`).notes).toEqual([
+  expect(plan(`Bans\nip,rule,until,Country\n${A},login,forever,NL`).notes).toEqual([
     'Skipped line 1 as a title: "Bans"',
-    'Ignored the column "source".',
+    'Ignored the column "Country".',
     "--rule had no effect, because every entry has its own rule.",
     "--for had no effect, because every entry has its own end.",
   ]);
@@ -195,9 +212,10 @@ it("reports the lines, columns and options that it ignores", () => {
 it.each<[string | Buffer, number, RegExp]>([
   [`bad.example.com\n${A}\n${B}`, 1, /expected an IP address, got "bad.example.com"/],
   [`ip,reason\r\n${A},"two\r\nlines"\r\n\r\n203113113100,x`, 5, /expected an IP address/],
-  [`${A}\n${B}, ${C}`, 2, /several IP addresses/],
-  [`ip,action\n${A},block\n${B},Allow`, 3, /marked "Allow"/],
-  [`${A},x\n${B},"a\n${C},b"`, 2, /encloses the following lines/],
+  [`${A}\n${B} OK`, 2, /has text after the IP address/],
+  [`ip,reason\n${A},bot\n${B},bot,lifted`, 3, /more cells than the header/],
+  [`ip,note\n${A},block\n${B},Allow`, 3, /marked "Allow"/],
+  [`ip,note\n${A},x\n${B},"a\n${C},b"`, 3, /encloses the following lines/],
   ["Revoked keys\nk1\nk2", 1, /may be a title/],
   ["customer,limit\nann,5\nbob,7\nTotal,12", 4, /summary row.*key=Total/],
   ["key\nann\nGrand total:\nbob", 3, /summary row/],
@@ -208,6 +226,9 @@ it.each<[string | Buffer, number, RegExp]>([
   [`ip,until\n${A},7d\n${B},2027-02-30`, 3, /expected a date/],
   [`ip,until\n${A},7d\n${B},46402`, 3, /expected a date/],
   [`ip,until\n${A},7d\n${B},2016`, 3, /expected a date/],
+  [`ip,until\n${A},7d\n${B},3h58`, 3, /expected a date/],
+  [`ip,until\n${A},7d\n${B},-3h58m`, 3, /expected a date/],
+  ["key,limit\nann,5\nbob,n/a", 3, /expected a whole number/],
   ["key;limit\nann;5\nbob;1,500", 3, /expected a whole number/],
   ["key,limit\nann,5\nbob,", 3, /expected a whole number/],
   [Buffer.from("key\nann\nZoë", "latin1"), 3, /save it as UTF-8/],
@@ -229,9 +250,61 @@ it.each<[string, RegExp, Defaults?]>([
   ["PK\u0003\u0004\u0014\0\u0006\0", /save a spreadsheet as CSV/],
   [`${A},a\n${B},"b\n${C},c`, /not closed, in the row that starts on line 2/],
   ["acme,500\nglobex,700", /Add a header row/],
-  ["customer,requests per day\nacme,500", /Name that column "limit"/],
+  [
+    "customer,requests per day\nacme,500",
+    /unknown column "requests per day" \(with "500"\).*--column 2=FIELD/,
+  ],
   [`user,ip\nann,${A}`, /"user" and "ip", and either could be the key/],
   ['{"result":[{"asn":64496}]}', /no field "ip" or "key"/],
 ])("refuses the whole file %j", (file, message, defaults) => {
   expect(() => plan(file, defaults)).toThrow(message);
+});
+
+describe("a column that the import does not know", () => {
+  it.each([
+    ["api_key,monthly_limit\nacme,5000\nglobex,unlimited", '"monthly_limit" (with "5000")'],
+    ["api_key,monthly_limit\nacme,\nglobex,", '"monthly_limit", so'],
+    ["api_key,plan,rate\nacme,pro,100/min", '"plan" (with "pro"), "rate" (with "100/min")'],
+    ['[{ "apiKey": "acme", "limits": { "month": 5000 } }]', '"limits"'],
+    [`ip,requests_per_minute\n${A},5000`, '"requests_per_minute"'],
+    ["ip,netmask\n198.51.100.0,255.255.255.0", '"netmask"'],
+    ["198.51.100.0,24,bl", '2 (with "24"), 3 (with "bl")'],
+    ["198.51.100.0 ; 24", '2 (with "24")'],
+    [`${A};lifted`, '2 (with "lifted")'],
+    [`${A},lifted # by Dana`, '2 (with "lifted # by Dana")'],
+    [`${A}\n${B}, ${C}`, `2 (with "${C}")`],
+    [`id,ip_address,is_active\n1,${A},false`, '"is_active"'],
+    [`{ "scope": "Ip", "type": "captcha", "value": "${A}" }`, '"scope" (with "Ip"), "type"'],
+    [`key,ip\nann,${A}`, '"ip"'],
+  ])("stops the import of %j", (file, columns) => {
+    expect(() => plan(file)).toThrow(/has the unknown columns? .*--column \w+=FIELD.*--ignore-column \w+$/);
+    expect(() => plan(file)).toThrow(columns);
+  });
+
+  it.each([
+    [
+      "Token,Limit (per month),plan\nacme,5000,pro\nglobex,n/a,pro",
+      { token: "key", "limit per month": "limit", plan: "ignored" },
+    ],
+    ["acme,5000\nglobex,n/a", { 1: "key", 2: "limit" }],
+    ["acme;5000\nglobex;n/a", { 1: "key", 2: "limit" }],
+    ["key,limit,raised\nacme,1,5000\nglobex,1,n/a", { limit: "ignored", raised: "limit" }],
+    ['[{ "id": "acme", "max": 5000 }, { "id": "globex" }]', { id: "key", max: "limit" }],
+  ])("is read as the options say, and a bad row bans nobody: %j", (file, choices) => {
+    expect(planWith(file, choices)).toMatchObject({
+      entries: { blocks: [], overrides: [{ ...ban("acme"), limit: 5_000 }] },
+      problems: [{ message: expect.stringMatching(/^limit: expected/) }],
+    });
+  });
+
+  it.each([
+    [`ip,status\n${A},x`, { state: "ignored" }, /has no column "state". Its columns are "ip", "status"/],
+    [`${A},x`, { 3: "reason" }, /has no column "3". Its columns are 1, 2/],
+    [`ip,status\n${A},x`, { status: "reason", 2: "ignored" }, /two meanings/],
+    [`ip,status\n${A},x`, { 1: "ignored", 2: "ignored" }, /no column named "ip" or "key"/],
+    [`deny ${A};`, { 2: "ignored" }, /has no columns/],
+    ['{"blocks":[]}', { note: "ignored" }, /has no columns/],
+  ])("cannot be chosen in %j as %j", (file, choices, message) => {
+    expect(() => planWith(file, choices)).toThrow(message);
+  });
 });
