@@ -1,6 +1,7 @@
 /** `onecount init LOG`: proposes rules from access logs. */
 
 import type { RawRule } from "../../../shared/rules/parsing/rule-table.ts";
+import { readSiteAllowList } from "../../check/config-warnings/site-allow-list.ts";
 import { readRuleSets } from "../../check/rule-sets.ts";
 import { readConfigFile } from "../../config/config-file.ts";
 import { isFile } from "../../config/manifest.ts";
@@ -23,10 +24,16 @@ export async function proposeRules(
   file: string | undefined,
 ): Promise<readonly RawRule[]> {
   const source = file !== undefined && isFile(file) ? readConfigFile(file) : undefined;
-  const [ruleSet] = source === undefined ? [] : readRuleSets(source, { code: analyzeCode(source) }).parts;
+  const code = source && analyzeCode(source);
+  const [ruleSet] = source === undefined ? [] : readRuleSets(source, { code }).parts;
   const target = source === undefined ? DEFAULT_DESTINATION : findRulesDestination(source, ruleSet);
   const vars = source && readScopes(source.config)[0]?.vars;
-  const proposal = await proposeFromLogs(logs, { ...fieldOptions, proxies: getTrustedProxies(vars) }, target);
+  const proposal = await proposeFromLogs(
+    logs,
+    { ...fieldOptions, proxies: getTrustedProxies(vars) },
+    target,
+    readSiteAllowList(vars ?? {}, code?.sourceRules?.limiters),
+  );
   const rules = proposal.rules.map(({ rule }) => rule);
   if (rules.length === 0) {
     refuse(

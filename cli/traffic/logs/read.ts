@@ -8,6 +8,7 @@ import type { Field } from "./fields/field-names.ts";
 import { type FieldOptions, resolveFieldOverrides } from "./fields/field-options.ts";
 import { MaskDetector } from "./fields/masking.ts";
 import { ProxyDetector } from "./fields/proxies.ts";
+import { GRAPHQL_FORMAT } from "./formats/json-formats.ts";
 import type { ParseResult } from "./formats/line-format.ts";
 import { formatLogName, readLogBytes, STDIN } from "./input/source.ts";
 import { createSplitter } from "./input/split.ts";
@@ -51,6 +52,9 @@ export async function readLogs(
 
 /** The format name reported for a file without lines. */
 const EMPTY = "empty";
+
+const SAMPLED =
+  "Cloudflare's GraphQL API returns only a sample of a busy site's requests. If sampleInterval is above 1, clients sent more than this log shows, and its limits are too low.";
 
 function requireFile(path: string): void {
   try {
@@ -133,6 +137,7 @@ async function readFile(
     warnings: [
       ...clientResolver.getWarnings(),
       ...proxies.getWarnings(),
+      ...(reader.format === GRAPHQL_FORMAT ? [SAMPLED] : []),
       ...(maskWarning === undefined ? [] : [maskWarning]),
     ],
     masked: maskWarning !== undefined,

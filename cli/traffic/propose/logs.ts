@@ -16,10 +16,11 @@ export async function proposeFromLogs(
   logs: readonly string[],
   fieldOptions: FieldOptions,
   destination: RulesDestination,
+  siteAllow: readonly string[] = [],
 ): Promise<Proposal> {
   const log = new SortedLog();
   try {
-    const survey = new SiteProfiler();
+    const survey = new SiteProfiler(siteAllow);
     const requests = new TopCounter();
     const { files } = await withProgress(
       (lines) => `${lines} lines read`,

@@ -38,6 +38,7 @@ const OUTLIER_HEADROOM = 1.1;
 const FILE_GROUPS: readonly RequestGroup[] = ["files", "missing-scripts"];
 
 export class Proposer {
+  readonly #profiler: SiteProfiler;
   readonly #profile: SiteProfile;
   readonly #classify: ReturnType<typeof createRequestClassifier>;
   readonly #byAddress: ClientClassifier;
@@ -47,7 +48,9 @@ export class Proposer {
   #requests = 0;
 
   /** @param requests the number of requests from each IP address in the whole log */
-  constructor({ site }: SiteProfiler, requests: TopCounter) {
+  constructor(profiler: SiteProfiler, requests: TopCounter) {
+    const { site } = profiler;
+    this.#profiler = profiler;
     this.#profile = site;
     this.#classify = createRequestClassifier(site);
     // A truncated ranking may have lost requests, so it cannot show that a client is a minor one.
@@ -60,6 +63,10 @@ export class Proposer {
     const { at, client } = entry;
     this.#start ??= Math.floor(at / 1_000);
     this.#second = Math.max(this.#second, Math.floor(at / 1_000) - this.#start);
+    if (this.#profiler.isExempt(entry)) {
+      return;
+    }
+
     this.#requests += 1;
     const classification = this.#classify(entry);
     const address = toClientKey(client);

@@ -4,6 +4,8 @@
  * respond with 200 to any path, so the endpoints are only candidates until the clients have been classified.
  */
 
+import { ClientAddress } from "../../../shared/request/address.ts";
+import { getIpRanges, type IpRanges } from "../../../shared/rules/lists/ip-ranges.ts";
 import { getAssetExtension } from "../logs/asset-extension.ts";
 import { getEntryPath, type LogEntry } from "../logs/entry.ts";
 import { copyString, Memo } from "../logs/memo.ts";
@@ -123,6 +125,7 @@ export class SiteProfiler {
   /** For each client of the API, whether it is a browser. */
   readonly #apiClients = new Map<string, boolean>();
   readonly #keys = API_KEY_SOURCES.map((part) => ({ part, calls: 0, values: new Set<string>() }));
+  readonly #allowed: IpRanges;
   #sampledCalls = 0;
   #served = 0;
   readonly #features = {
@@ -133,7 +136,21 @@ export class SiteProfiler {
     hasReferers: false,
   };
 
+  /** @param siteAllow the site-wide allow list */
+  constructor(siteAllow: readonly string[] = []) {
+    this.#allowed = getIpRanges(siteAllow);
+  }
+
+  /** No rule applies to a client on the site-wide allow list, so it is no suspect and sets no limit. */
+  isExempt({ client }: LogEntry): boolean {
+    return !this.#allowed.isEmpty && this.#allowed.has(new ClientAddress().read(client));
+  }
+
   add(entry: LogEntry): void {
+    if (this.isExempt(entry)) {
+      return;
+    }
+
     const { status, request } = entry;
     this.#features.hasStatus ||= status !== undefined;
     this.#features.hasAgents ||= entry.userAgent !== undefined;

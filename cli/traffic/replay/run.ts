@@ -86,7 +86,8 @@ export async function runReplay(
   const log = new SortedLog();
   try {
     const seen = new LogProfile();
-    const survey = live === undefined && options.rule === undefined ? new SiteProfiler() : undefined;
+    const survey =
+      live === undefined && options.rule === undefined ? new SiteProfiler(setup.siteAllow) : undefined;
     const range: TimeRange = { first: Number.POSITIVE_INFINITY, last: Number.NEGATIVE_INFINITY };
     const summary = await withProgress(
       (lines) => `replay: ${lines} lines read`,

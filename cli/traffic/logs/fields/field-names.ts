@@ -18,7 +18,8 @@ export const FIELDS = {
     "remotehost sourceaddress downstreamremoteaddress ipaddress ip header:xforwardedfor xff",
   /** The whole request line. Some logs put only the path or the method in this field. */
   line: "request requestline",
-  method: "clientrequestmethod proxymethod requestmethod httprequestmethod httpmethod csmethod method verb",
+  method:
+    "clientrequestmethod clientrequesthttpmethodname proxymethod requestmethod httprequestmethod httpmethod csmethod method verb",
   /**
    * The path as the client sent it is preferred to a rewritten one. `path` comes last, because it can be the
    * path of the log file.
@@ -27,15 +28,15 @@ export const FIELDS = {
     "clientrequesturi requesturi requesturl originalurl urloriginal urlfull proxypath clientrequestpath requestpath " +
     "csuristem url uri urlpath path",
   query: "clientrequestquery querystring csuriquery urlquery args",
-  host: "clientrequesthost proxyhost xhostheader header:host requesthost authority urldomain cshost servername vhost host",
+  host: "clientrequesthost clientrequesthttphost proxyhost xhostheader header:host requesthost authority urldomain cshost servername vhost host",
   agent: "clientrequestuseragent header:useragent useragentoriginal useragent proxyuseragent agent",
   status:
     "edgeresponsestatus proxystatuscode httpresponsestatuscode status statuscode responsecode downstreamstatus " +
     "responsestatus resstatuscode scstatus response",
   country:
-    "clientcountry header:cfipcountry cfcountry country countrycode geoipcountrycode ccountry " +
+    "clientcountry clientcountryname header:cfipcountry cfcountry country countrycode geoipcountrycode ccountry " +
     "clientgeocountryisocode sourcegeocountryisocode",
-  pop: "edgecolocode cfcolo colo xedgelocation proxyregion header:cfray pop datacenter",
+  pop: "edgecolocode colocode cfcolo colo xedgelocation proxyregion header:cfray pop datacenter",
 } as const;
 
 export type Field = keyof typeof FIELDS;

@@ -7,6 +7,8 @@ interface JsonFormat {
   readonly refusal?: string;
 }
 
+export const GRAPHQL_FORMAT = "Cloudflare GraphQL API";
+
 const JSON_FORMATS: readonly JsonFormat[] = [
   {
     name: "Cloudflare Workers Trace Events",
@@ -23,6 +25,12 @@ const JSON_FORMATS: readonly JsonFormat[] = [
   { name: "Cloudflare Logpush, firewall events", has: ["Action", "Datetime"] },
   { name: "Cloudflare Logpush, HTTP requests", has: ["EdgeStartTimestamp"] },
   { name: "Cloudflare Logpush, HTTP requests", has: ["EdgeEndTimestamp"] },
+  { name: GRAPHQL_FORMAT, has: ["clientIP", "datetime"] },
+  {
+    name: GRAPHQL_FORMAT,
+    has: ["dimensions"],
+    refusal: "a dataset whose name ends in Groups has only sums: query httpRequestsAdaptive instead",
+  },
   { name: "Cloudflare Workers Logs", has: ["$workers"] },
   { name: "wrangler tail", has: ["eventTimestamp", "event"] },
   { name: "AWS WAF", has: ["httpSourceName", "httpRequest"] },

@@ -7,7 +7,7 @@ import { DuplicateFilter } from "../duplicates.ts";
 import type { Field } from "../fields/field-names.ts";
 import { FieldExtractor } from "../fields/fields.ts";
 import { buildLogEntry } from "../record.ts";
-import { detectJsonFormat } from "./json-formats.ts";
+import { detectJsonFormat, GRAPHQL_FORMAT } from "./json-formats.ts";
 import type { ParseResult } from "./line-format.ts";
 
 type Json = Readonly<Record<string, unknown>>;
@@ -68,19 +68,23 @@ export class JsonRecordParser {
     return format?.refusal === undefined ? parsed : `${format.name}: ${format.refusal}`;
   }
 
-  #readRecord(record: Json): ParseResult | readonly ParseResult[] {
+  /** @param listDepth the number of lists that enclose the record */
+  #readRecord(record: Json, listDepth = 0): ParseResult | readonly ParseResult[] {
     const parsed = this.readObject(record);
     if (typeof parsed !== "string") {
       return parsed;
     }
-    const list = findRecordList(record, LIST_DEPTH_MAX);
+    // Cloudflare's GraphQL API returns a list of zones, each with a list of records.
+    const list = listDepth < 2 ? findRecordList(record, LIST_DEPTH_MAX) : undefined;
     if (list === undefined) {
       return parsed;
     }
-    const results = list.map((item) =>
-      isObject(item) ? this.readObject(item) : "a list item that is not an object",
+    const results = list.flatMap((item) =>
+      isObject(item) ? this.#readRecord(item, listDepth + 1) : "a list item that is not an object",
     );
-    return results.some((item) => typeof item !== "string") ? results : parsed;
+    const isExplained = (result: ParseResult): boolean =>
+      typeof result !== "string" || result.startsWith(GRAPHQL_FORMAT);
+    return results.some(isExplained) ? results : parsed;
   }
 }
 
