@@ -2,10 +2,14 @@
 import { parseDate } from "../../../plugins/common/dates.ts";
 import { quote } from "../../../shared/quote.ts";
 import { parseDuration } from "../../../shared/time.ts";
+import type { Limit } from "../../../shared/unlimited.ts";
 import { splitDate } from "../../terminal/dates.ts";
 
 /** One row is unusable. */
 export class RowProblem extends Error {}
+
+/** An end or a limit is unreadable. The column's other cells may then be misread, so no row is imported. */
+export class ValueProblem extends RowProblem {}
 
 /** A time in ISO 8601, `"forever"`, or a number of seconds from now. */
 export type End = string | number;
@@ -25,7 +29,7 @@ export function parseEnd(text: string): End {
   }
   const time = /^1\d{9}(?:\d{3})?$/.test(value) ? Number(value.padEnd(13, "0")) : parseTime(value, text);
   if (time === undefined) {
-    throw new RowProblem(
+    throw new ValueProblem(
       `until: expected a date such as 2027-01-31, a duration such as 7d, or forever, got ${quote(text)}`,
     );
   }
@@ -47,7 +51,7 @@ function parseTime(value: string, original: string): number | undefined {
     DATE_AND_TIME.exec(value) ?? [];
   const date = splitDate(dateText);
   if (date === "ambiguous") {
-    throw new RowProblem(
+    throw new ValueProblem(
       `until: the day and the month of ${quote(original)} could be either way round. Write the date as YYYY-MM-DD`,
     );
   }
@@ -60,13 +64,17 @@ function parseTime(value: string, original: string): number | undefined {
 }
 
 /** @param hasDecimalComma true if `1,500` could mean one and a half */
-export function parseLimitCell(text: string, hasDecimalComma: boolean): number {
+export function parseLimitCell(text: string, hasDecimalComma: boolean): Limit {
+  if (text.toLowerCase() === "unlimited") {
+    return "unlimited";
+  }
+
   const grouped = hasDecimalComma ? /^\d{1,3}(?:[\s'’_]\d{3})+$/ : /^\d{1,3}(?:[\s'’_,]\d{3})+$/;
   const whole = text.replace(/[.,]00?$/, "");
   if (/^\d+$/.test(whole) || grouped.test(whole)) {
     return Number(whole.replace(/\D/g, ""));
   }
-  throw new RowProblem(
-    `limit: expected a whole number without separators, such as 50000, got ${quote(text)}`,
+  throw new ValueProblem(
+    `limit: expected a whole number without separators, such as 50000, or unlimited, got ${quote(text)}`,
   );
 }

@@ -222,6 +222,14 @@ it.each<[string | Buffer, number, RegExp]>([
   ["key\nann\nbob\nTOTAL (2)", 4, /summary row/],
   ["key\nk1\nk2,k3", 3, /more cells than the header/],
   [`ip,until\n${A},7d\n,7d`, 3, /has no key/],
+  [Buffer.from("key\nann\nZoë", "latin1"), 3, /save it as UTF-8/],
+])("reports the bad line of %j, and imports the others", (file, number, message) => {
+  const { entries, problems } = plan(file);
+  expect(problems).toEqual([{ number, message: expect.stringMatching(message) }]);
+  expect(entries.blocks.length + entries.overrides.length).toBeGreaterThan(0);
+});
+
+it.each([
   [`ip,until\n${A},7d\n${B},03/01/2027`, 3, /either way round/],
   [`ip,until\n${A},7d\n${B},2027-02-30`, 3, /expected a date/],
   [`ip,until\n${A},7d\n${B},46402`, 3, /expected a date/],
@@ -231,11 +239,12 @@ it.each<[string | Buffer, number, RegExp]>([
   ["key,limit\nann,5\nbob,n/a", 3, /expected a whole number/],
   ["key;limit\nann;5\nbob;1,500", 3, /expected a whole number/],
   ["key,limit\nann,5\nbob,", 3, /expected a whole number/],
-  [Buffer.from("key\nann\nZoë", "latin1"), 3, /save it as UTF-8/],
-])("reports the bad line of %j, and imports the others", (file, number, message) => {
-  const { entries, problems } = plan(file);
-  expect(problems).toEqual([{ number, message: expect.stringMatching(message) }]);
-  expect(entries.blocks.length + entries.overrides.length).toBeGreaterThan(0);
+])("reports the bad value of %j, and imports nothing", (file, number, message) => {
+  expect(plan(file)).toMatchObject({
+    entries: { blocks: [], overrides: [] },
+    problems: [{ number, message: expect.stringMatching(message) }],
+    notes: [expect.stringMatching(/^Nothing was changed/)],
+  });
 });
 
 it("imports keys that only resemble a summary row", () => {
@@ -283,17 +292,23 @@ describe("a column that the import does not know", () => {
 
   it.each([
     [
-      "Token,Limit (per month),plan\nacme,5000,pro\nglobex,n/a,pro",
+      "Token,Limit (per month),plan\nacme,5000,pro\nglobex,unlimited,pro",
       { token: "key", "limit per month": "limit", plan: "ignored" },
     ],
-    ["acme,5000\nglobex,n/a", { 1: "key", 2: "limit" }],
-    ["acme;5000\nglobex;n/a", { 1: "key", 2: "limit" }],
-    ["key,limit,raised\nacme,1,5000\nglobex,1,n/a", { limit: "ignored", raised: "limit" }],
-    ['[{ "id": "acme", "max": 5000 }, { "id": "globex" }]', { id: "key", max: "limit" }],
-  ])("is read as the options say, and a bad row bans nobody: %j", (file, choices) => {
+    ["acme,5000\nglobex,unlimited", { 1: "key", 2: "limit" }],
+    ["acme;5000\nglobex;Unlimited", { 1: "key", 2: "limit" }],
+    ["key,limit,raised\nacme,1,5000\nglobex,1,unlimited", { limit: "ignored", raised: "limit" }],
+    ['[{ "id": "acme", "max": 5000 }, { "id": "globex", "max": "unlimited" }]', { id: "key", max: "limit" }],
+  ])("is read as the options say: %j", (file, choices) => {
     expect(planWith(file, choices)).toMatchObject({
-      entries: { blocks: [], overrides: [{ ...ban("acme"), limit: 5_000 }] },
-      problems: [{ message: expect.stringMatching(/^limit: expected/) }],
+      entries: {
+        blocks: [],
+        overrides: [
+          { ...ban("acme"), limit: 5_000 },
+          { ...ban("globex"), limit: "unlimited" },
+        ],
+      },
+      problems: [],
     });
   });
 
