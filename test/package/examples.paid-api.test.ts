@@ -1,16 +1,33 @@
 /** examples/paid-api with the packed package and a real local D1 database, started by the command in its README. */
 import { createHmac } from "node:crypto";
+import { once } from "node:events";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { json } from "node:stream/consumers";
 import { afterAll, beforeAll, expect, it } from "vitest";
+import type { QuotaWarning } from "../../presets/library.ts";
 import { findSectionBlocks, readRepositoryFile } from "./docs.ts";
 import { copyExample, type DevServer, run, startDevServer } from "./tools.ts";
+
+const warnings: QuotaWarning[] = [];
+const webhook = createServer(async (request, response) => {
+  warnings.push((await json(request)) as QuotaWarning);
+  response.end();
+});
 
 let folder: string;
 let worker: DevServer;
 beforeAll(async () => {
   folder = copyExample("paid-api", "paid-api-runs");
-  worker = await startDevServer(folder, "npm", "start", "--");
+  await once(webhook.listen(0, "127.0.0.1"), "listening");
+  const url = `http://127.0.0.1:${(webhook.address() as AddressInfo).port}/`;
+  const variables = ["--var", `WARN_URL:${url}`, "--var", `WARN_SECRET:${btoa("of the warnings")}`];
+  worker = await startDevServer(folder, "npm", "start", "--", ...variables);
 });
-afterAll(() => worker?.stop());
+afterAll(async () => {
+  await worker?.stop();
+  webhook.close();
+});
 
 const BACKEND = { Authorization: "Bearer local" };
 
@@ -20,8 +37,8 @@ async function send(method: string, path: string, body?: unknown, headers: Recor
   return { status: response.status, text: await response.text() };
 }
 
-async function signUp(id: string): Promise<{ id: string; key: string }> {
-  await send("PUT", `/admin/accounts/${id}`, { plan: "free" });
+async function signUp(id: string, plan = "free"): Promise<{ id: string; key: string }> {
+  await send("PUT", `/admin/accounts/${id}`, { plan });
   return JSON.parse((await send("POST", `/admin/accounts/${id}/keys`)).text);
 }
 
@@ -70,6 +87,69 @@ it("the commands in the example's README print the documented results", async ()
     final: false,
     lines: [{ description: "Plan: starter" }, { credits: 2 }],
   });
+}, 120_000);
+
+const callApi = (key: string, route: string, body: object) =>
+  send("POST", `/v1/${route}`, body, { Authorization: `Bearer ${key}` });
+
+const createSlugs = async (key: string, count: number): Promise<number> =>
+  (await callApi(key, "slugs", { titles: Array(count).fill("a") })).status;
+
+const chargeJob = async (account: string, job: string, credits: number): Promise<unknown> =>
+  JSON.parse((await send("PUT", `/admin/accounts/${account}/jobs/${job}`, { credits })).text);
+
+it("warns with the account's id at 80 %, and when a request no longer fits", async () => {
+  const { key } = await signUp("gil");
+  expect([await createSlugs(key, 850), await createSlugs(key, 200)]).toEqual([200, 429]);
+  const listLevels = () => warnings.flatMap(({ key, level }) => (key === "key=gil" ? level : [])).sort();
+  await expect.poll(listLevels, { timeout: 30_000 }).toEqual([0.8, 1]);
+});
+
+it("counts a finished job once, and shows the whole usage after a downgrade", async () => {
+  const { key } = await signUp("hal", "starter");
+  expect([await chargeJob("hal", "1", 3_400), await chargeJob("hal", "1", 3_400)]).toEqual([
+    { used: 3_400 },
+    { used: 3_400 },
+  ]);
+  await send("PUT", "/admin/accounts/hal", { plan: "free" });
+  expect(await readPage(key)).toContain("0 of 1,000 credits left on the free plan, and have used 3,400.");
+  expect(await chargeJob("hal", "2", 100)).toEqual({ used: 3_500 });
+});
+
+it("reserves a summary and its credits together, and charges its words", async () => {
+  const { key } = await signUp("ida");
+  const summarize = () => callApi(key, "summaries", { text: "Three short words. The rest is left out." });
+  await createSlugs(key, 950);
+  for (let sent = 0; sent < 10; sent += 1) {
+    expect((await summarize()).status).toBe(429);
+  }
+
+  // The ten rejected requests have not used up the limit of ten summaries per minute.
+  await send("PUT", "/admin/accounts/ida", { plan: "starter" });
+  expect(await summarize()).toEqual({ status: 200, text: '{"summary":"Three short words."}' });
+  expect(await readPage(key)).toContain("have used 953.");
+});
+
+it("counts an enterprise account without limiting it", async () => {
+  const { key } = await signUp("jon", "enterprise");
+  await chargeJob("jon", "1", 5_000_000);
+  expect(await createSlugs(key, 1_000)).toBe(200);
+  expect(await readPage(key)).toContain("You have used 5,001,000 credits. The enterprise plan has no limit.");
+});
+
+it("charts an account's days, and erases it with its credits and its usage", async () => {
+  const [{ key }, other] = [await signUp("kim"), await signUp("lee")];
+  await sendEvent("checkout.session.completed", createSession("kim", "5"));
+  await Promise.all([chargeJob("kim", "1", 77), chargeJob("lee", "1", 33)]);
+  const bar = /<label>\d{4}-\d\d-\d\d: 77</;
+  await expect.poll(() => readPage(key), { timeout: 90_000, interval: 1_000 }).toMatch(bar);
+
+  expect((await send("DELETE", "/admin/accounts/kim")).status).toBe(204);
+  expect(await createSlugs(key, 1)).toBe(401);
+  const page = await readPage((await signUp("kim")).key);
+  expect(page).toContain("1,000 of 1,000 credits left on the free plan, and have used 0.");
+  expect(page).not.toMatch(bar);
+  expect(await readPage(other.key)).toContain("have used 33.");
 }, 120_000);
 
 it("adds no credits for a webhook that is unsigned, forged, expired or unpaid", async () => {
@@ -141,7 +221,12 @@ it("charges nothing for invalid requests, and responds to bad input with a clien
     [400, "POST", "/v1/slugs", "null", customer],
     [400, "POST", "/v1/slugs", { titles: [] }, customer],
     [400, "POST", "/v1/slugs", { titles: [1] }, customer],
+    [400, "POST", "/v1/summaries", { text: 5 }, customer],
     [401, "POST", "/v1/slugs", { titles: ["a"] }, {}],
+    [401, "DELETE", "/admin/accounts/cho", undefined, customer],
+    [400, "PUT", "/admin/accounts/cho/jobs/1", {}],
+    [400, "PUT", "/admin/accounts/cho/jobs/1", { credits: -5 }],
+    [404, "DELETE", "/admin/accounts/nobody"],
     [401, "GET", "/account", undefined, {}],
     [401, "GET", "/admin/accounts/cho/invoice", undefined, customer],
     [400, "PUT", "/admin/accounts/cho", { plan: "toString" }],

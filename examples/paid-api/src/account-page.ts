@@ -7,6 +7,7 @@ import { buildInvoice } from "./invoice.js";
 import { limiter } from "./limiter.js";
 
 const formatNumber = (value: number): string => value.toLocaleString("en-US");
+const formatDay = (time: number): string => new Date(time).toISOString().slice(0, 10);
 const formatCents = (cents: number): string => `$${(cents / 100).toFixed(2)}`;
 
 export const accountPage = new Hono<AccountRoutes>();
@@ -24,10 +25,23 @@ accountPage.use(
 accountPage.get("/", async (c) => {
   const account = c.get("account");
   const { id, plan, anchor } = account;
-  const [{ limit, remaining, reset, credits: bought = 0 }, { lines, totalCents }] = await Promise.all([
+  const [quota, { breakdown: days = [] }, { lines, totalCents }] = await Promise.all([
     limiter.peek("credits", id, { plan, anchor }),
+    limiter.usage("credits", id, { anchor, by: "day" }),
     buildInvoice(c.env.DB, account),
   ]);
+
+  const { limit, remaining, used = 0, reset, unlimited, credits: bought = 0 } = quota;
+  // `used` can exceed the limit, after a downgrade or a charge.
+  const status = unlimited
+    ? html`<p>You have used ${formatNumber(used)} credits. The ${plan} plan has no limit.</p>`
+    : html`<p>You have ${formatNumber(remaining)} of ${formatNumber(limit)} credits left on the ${plan} plan, and have used ${formatNumber(used)}.</p>
+<meter aria-label="Remaining credits" value="${remaining}" max="${limit}"></meter>`;
+  const busiest = Math.max(1, ...days.map(({ allowed }) => allowed));
+  const bars = days.map(
+    ({ start, allowed }) =>
+      html`<label>${formatDay(start)}: ${formatNumber(allowed)}<meter value="${allowed}" max="${busiest}"></meter></label>`,
+  );
   const rows = lines.map(
     ({ description, credits, cents }) =>
       html`<tr><td>${description}</td><td>${credits === undefined ? "" : formatNumber(credits)}</td><td>${formatCents(cents)}</td></tr>`,
@@ -44,16 +58,17 @@ accountPage.get("/", async (c) => {
   tr > :first-child { text-align: left }
 </style>
 <h1>Account ${id}</h1>
-<p>You have ${formatNumber(remaining)} of ${formatNumber(limit)} credits left on the ${plan} plan.</p>
-<meter aria-label="Remaining credits" value="${remaining}" max="${limit}"></meter>
+${status}
 <p>Your quota resets on ${new Date(reset).toUTCString()}.</p>
 <p>Your balance of bought credits is ${formatNumber(bought)}. They are spent after your quota, and never expire.</p>
+<h2>Credits by day (UTC)</h2>
+${bars}
 <h2>Your next invoice</h2>
 <table>
   <tr><th>Item</th><th>Credits</th><th>Amount</th></tr>
   ${rows}
   <tr><th>Total</th><td></td><th>${formatCents(totalCents)}</th></tr>
 </table>
-<p>Requests appear on the invoice after about 20 seconds.</p>
+<p>Requests appear in the chart and on the invoice after about 20 seconds.</p>
 </html>`);
 });

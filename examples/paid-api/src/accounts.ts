@@ -63,3 +63,17 @@ export async function revokeKey(db: D1Database, accountId: string, keyId: string
   const statement = db.prepare("DELETE FROM api_keys WHERE id = ? AND account_id = ? RETURNING id");
   return (await statement.bind(keyId, accountId).first()) !== null;
 }
+
+export async function revokeAllKeys(db: D1Database, accountId: string): Promise<void> {
+  await db.prepare("DELETE FROM api_keys WHERE account_id = ?").bind(accountId).run();
+}
+
+/** The tables about refunds stay, because they name only payments. */
+export async function deleteAccount(db: D1Database, id: string): Promise<void> {
+  await db.batch([
+    ...["api_keys", "plan_changes", "credit_changes"].map((table) =>
+      db.prepare(`DELETE FROM ${table} WHERE account_id = ?`).bind(id),
+    ),
+    db.prepare("DELETE FROM accounts WHERE id = ?").bind(id),
+  ]);
+}

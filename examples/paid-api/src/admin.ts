@@ -1,7 +1,15 @@
 /** Routes for your own backend: your sign-up form, your customer dashboard and your billing job. */
 import { type Context, Hono } from "hono";
 import { bearerAuth } from "hono/bearer-auth";
-import { type AccountRoutes, createKey, findAccount, revokeKey, saveAccount } from "./accounts.js";
+import {
+  type AccountRoutes,
+  createKey,
+  deleteAccount,
+  findAccount,
+  revokeAllKeys,
+  revokeKey,
+  saveAccount,
+} from "./accounts.js";
 import { buildInvoice } from "./invoice.js";
 import { limiter } from "./limiter.js";
 import { isPlan, PLANS } from "./plans.js";
@@ -33,6 +41,16 @@ admin.use("/accounts/:id/*", async (c, next) => {
   await next();
 });
 
+/** Erases an account with its credits and its usage, so write its last invoice first. After a failure, repeat the call. */
+admin.delete("/accounts/:id", async (c) => {
+  const { id } = c.get("account");
+  // Revoke the keys first. Otherwise a request could create a new counter.
+  await revokeAllKeys(c.env.DB, id);
+  await Promise.all([limiter.forget("credits", id), limiter.forget("summaries", id)]);
+  await deleteAccount(c.env.DB, id);
+  return c.body(null, 204);
+});
+
 /** To rotate a key, create a new one, and revoke the old one once the customer has switched. */
 admin.post("/accounts/:id/keys", async (c) => c.json(await createKey(c.env.DB, c.get("account").id), 201));
 
@@ -52,6 +70,18 @@ admin.post("/accounts/:id/import", async (c) => {
     idempotencyKey: "import",
   });
   return c.json({ remaining });
+});
+
+/** Charges for work that is already done, such as a batch job, even if it exceeds the quota. A repeated call counts once. */
+admin.put("/accounts/:id/jobs/:jobId", async (c) => {
+  const { credits } = await readBody<{ credits: number }>(c);
+  const { id, plan, anchor } = c.get("account");
+  const { used } = await limiter.charge("credits", id, credits, {
+    plan,
+    anchor,
+    idempotencyKey: c.req.param("jobId"),
+  });
+  return c.json({ used });
 });
 
 /** Gives back the credits of a request, for example after a complaint. `chargedAt` is the time of that request. */

@@ -50,7 +50,7 @@ export async function buildInvoice(db: D1Database, account: Account, at?: string
       description: `Plan: ${plan}`,
       cents: Math.round(PLANS[plan].feeCents * share),
     })),
-    // The plan's fee or a purchase has already paid for each of these credits.
+    // The plan's fee or a purchase has already paid for these credits. A job's overage is free.
     { description: "Credits used", credits: allowed, cents: 0 },
   ];
   const totalCents = lines.reduce((sum, { cents }) => sum + cents, 0);

@@ -3,6 +3,7 @@ export const PLANS = {
   free: { feeCents: 0, quota: 1_000 },
   starter: { feeCents: 900, quota: 10_000 },
   pro: { feeCents: 2_900, quota: 40_000 },
+  enterprise: { feeCents: 50_000, quota: "unlimited" },
 } as const;
 
 export type Plan = keyof typeof PLANS;
