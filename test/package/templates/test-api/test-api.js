@@ -295,6 +295,22 @@ it("charges the cost of a response with a known length", async () => {
   expect((await limiter.peek("tokens", "ann")).remaining).toBe(70);
 });
 
+it("charges, reserves under two rules, and counts an unlimited override", async () => {
+  const charge = () => limiter.charge("monthly", "ann", 1_200, { idempotencyKey: "job" });
+  await limiter.reset("monthly", "ann");
+  expect([await charge(), await charge()]).toMatchObject([{ used: 1_200 }, { used: 1_200, duplicate: true }]);
+
+  const reserve = () => limiter.reserveAll({ hourly: "ann", monthly: { key: "ann", cost: 500 } });
+  expect(await reserve()).toMatchObject({ success: false, rule: "monthly" });
+  await limiter.override("monthly", "ann", "unlimited", "1h");
+  await (await reserve()).settle({ monthly: 50 });
+  expect(await limiter.peek("monthly", "ann")).toMatchObject({ unlimited: true, used: 1_250 });
+  expect(await limiter.peek("hourly", "ann")).toMatchObject({ remaining: 2 });
+
+  await resetLimiters();
+  expect(await charge()).toMatchObject({ duplicate: false });
+});
+
 it("serves the HTTP API", async () => {
   env.ADMIN_TOKEN = TOKEN;
   expect((await callApi("/v1/rules", TOKEN)).status).toBe(200);
