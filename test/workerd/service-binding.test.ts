@@ -263,7 +263,7 @@ describe("errors of the service binding", () => {
     [
       "an override without a limit",
       () => untyped.override("login", "a", { seconds: 5 }),
-      "limit: expected an integer from 0 to 10000000000000, got nothing",
+      'limit: expected an integer from 0 to 10000000000000, or "unlimited", got nothing',
     ],
     ["no override", () => untyped.override("login", "a"), "expected an object, got nothing"],
     ["claims of an unknown rule", () => untyped.claims("log"), 'unknown rule "log"'],

@@ -63,7 +63,7 @@ export function describeExpected(field: string): string {
     const fields: FieldTable = definition === undefined ? RULE_FIELDS : (definition.fields ?? {});
     // The other names in `limits` are plans.
     if (!Object.hasOwn(fields, name) && field.startsWith("limits.")) {
-      return RULE_FIELDS.limit.expected;
+      return `${RULE_FIELDS.limit.expected}, or "unlimited"`;
     }
     if (!Object.hasOwn(fields, name)) {
       break;
