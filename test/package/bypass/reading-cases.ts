@@ -181,6 +181,11 @@ export const READING_CASES: Readonly<Record<string, ReadingCase>> = {
     'limiter.protect(app.get("*", (c) => c.body(ReadableStream.from(generate()), 200, { "Content-Type": "application/json" })))',
     { work: "ReadableStream.from(generate())" },
   ),
+  "a cost at the end of a response, without a hold": createCase(
+    { limit: 10_000, cost: { by: "response-json:tokens", max: 1_000 } },
+    'limiter.protect(app.get("*", (c) => c.body(ReadableStream.from(generate()), 200, { "Content-Type": "application/json" })))',
+    { work: "ReadableStream.from(generate())", allowed: 10 },
+  ),
   "a concurrency limit whose work outlasts its client": createCase(
     { algorithm: "concurrent", window: undefined, hold_max: "1h" },
     'limiter.protect(app.get("*", () => work().then(() => scheduler.wait(600_000))))',

@@ -108,9 +108,9 @@ export interface RuleCallbacks<
     | undefined;
   /**
    * Returns the final cost once the handler has responded, or `undefined` if it is unknown. The reserved cost is then
-   * kept, except that a complete response with a status of 400 or above is free. The cost can
-   * be 0, and is rounded up. `response` has no body. `info.body` resolves to the body once the client has received
-   * it. If the function reads a body that is cut off, at least the reserved cost is charged. Under a rule with
+   * kept, except that a complete response with a status of 400 or above is free. The cost can be 0, and is rounded
+   * up. `response` has no body. `info.body` resolves to the body once the client has received it.
+   * If the function reads a body that is cut off, at least the reserved cost is charged. Under a rule with
    * `count`, this function runs only for the responses that count, and the others cost nothing. A concurrency
    * limit or a rule with its own response cost cannot use this function.
    *
