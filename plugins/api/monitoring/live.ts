@@ -12,6 +12,7 @@ import { LIVE_UPDATE_INTERVAL } from "../../../shared/protocol/dashboard-stream.
 import { getReconnectDelay } from "../../../shared/retry-policy.ts";
 import type { DurationMs } from "../../../shared/time.ts";
 import { durationMs } from "../../../shared/time.ts";
+import { encodeLimit } from "../../../shared/unlimited.ts";
 import type { ResolvedConfig } from "../../../worker/engine/config/config.ts";
 import { hasPlugin } from "../../../worker/engine/hooks/plugin-list.ts";
 import { openHubSocket } from "../../../worker/engine/hub/socket.ts";
@@ -288,7 +289,7 @@ class LiveStream {
       return;
     }
     try {
-      controller.enqueue(this.#encoder.encode(`data: ${json}\n\n`));
+      controller.enqueue(this.#encoder.encode(`data: ${nameUnlimited(json)}\n\n`));
     } catch {
       this.#end();
     }
@@ -324,3 +325,7 @@ function omitTokenGuesses(data: string): string {
   }
   return JSON.stringify({ ...message, news: message.news.filter(({ rule }) => rule !== GUESS_RULE_VERSION) });
 }
+
+/** Works on the text, because the frames of hubs are passed on unparsed. Inside a JSON string, the quotes would be escaped. */
+const nameUnlimited = (json: string): string =>
+  json.replace(/(?<=[{,]"limit":)\d{15,}/g, (digits) => JSON.stringify(encodeLimit(Number(digits))));

@@ -404,3 +404,14 @@ it.each([
     await page.stop();
   },
 );
+
+it("the stream names an unlimited override, and has no number for it", async () => {
+  const { messages } = await followStream({ rule: "demo", key: ip });
+  await api("override", { rule: "demo", key: ip, limit: "unlimited", seconds: 60 });
+  await at("CDG").fetch("/demo", { ip });
+  await advance(UPDATE_MS);
+
+  const text = JSON.stringify(messages);
+  expect(text).toContain('"limit":"unlimited"');
+  expect(text).not.toMatch(/\b(49999|50000)\d{10}\b/);
+});

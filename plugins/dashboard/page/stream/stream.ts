@@ -2,6 +2,7 @@
 
 import type { LiveMessage } from "../../../../shared/protocol/dashboard-stream.ts";
 import { NOT_FOUND_MESSAGE } from "../../../../shared/status.ts";
+import { reviveUnlimited } from "../../../../shared/unlimited.ts";
 import { parseErrorDetail } from "../admin.ts";
 import { EventStreamReader } from "./event-stream.ts";
 
@@ -114,7 +115,7 @@ async function readConnection(
           onFirst();
         }
         isFirst = false;
-        onMessage(JSON.parse(data) as LiveMessage);
+        onMessage(JSON.parse(data, reviveUnlimited) as LiveMessage);
       }
     }
     return "the stream ended";
