@@ -1,6 +1,7 @@
 /** Formats the tables of the operator commands. */
 
 import * as v from "valibot";
+import { CLIENT_STATES, type ClientState, getClientState } from "../../shared/client-status.ts";
 import { isForever } from "../../shared/forever.ts";
 import { escapeUnsafe } from "../../shared/quote.ts";
 import { formatNumber, formatTable } from "../terminal/columns.ts";
@@ -22,15 +23,37 @@ export const statusSchema = v.object({
   bannedUntil: v.nullable(timeSchema),
 });
 
-export function formatStatus({ blockedUntil, bannedUntil }: v.InferOutput<typeof statusSchema>): string {
-  if (blockedUntil === null) {
-    return "not blocked";
+export const stateSchema = v.optional(v.picklist(CLIENT_STATES));
+
+type Times = v.InferOutput<typeof statusSchema>;
+
+/** A Worker may not have read the state, or may be too old to return it. */
+const guessState = ({ blockedUntil, bannedUntil }: Times): ClientState =>
+  getClientState({
+    hasQuota: blockedUntil === null,
+    bans: bannedUntil === null ? [] : [{ scope: "client", until: bannedUntil }],
+    isEnforced: true,
+  });
+
+export function formatStatus(client: Times & { readonly state?: ClientState | undefined }): string {
+  const { blockedUntil, bannedUntil, state = guessState(client) } = client;
+  const overLimit = `over its limit${blockedUntil === null ? "" : ` ${formatEnd(blockedUntil)}`}`;
+
+  switch (state) {
+    case "banned":
+      return bannedUntil === null
+        ? "banned"
+        : `banned ${formatEnd(bannedUntil)}${(blockedUntil ?? 0) > bannedUntil ? `, ${overLimit}` : ""}`;
+    case "over":
+    case "at-limit":
+      return overLimit;
+    case "denied":
+      return "on the deny list";
+    case "not-enforced":
+      return "not blocked, because the rule is not enforced";
+    default:
+      return "not blocked";
   }
-  const overLimit = `over its limit ${formatEnd(blockedUntil)}`;
-  if (bannedUntil === null) {
-    return overLimit;
-  }
-  return `banned ${formatEnd(bannedUntil)}${blockedUntil > bannedUntil ? `, ${overLimit}` : ""}`;
 }
 
 /** True if the Worker shows a client only by its hash, or a site-wide ban only by the hash of its address. */

@@ -1,6 +1,6 @@
 /**
  * The reason of a ban or an override. It is part of the entry's `Stamp`, so it is stored and deleted with the entry. It can be
- * personal data, so it appears only in the lists, and not in logs, results or the frames for isolates.
+ * personal data, so it appears only in the lists and in an operator's inspection, and not in logs, other results or the frames for isolates.
  */
 import type { Stamp, StoredEntry } from "./list-entries.ts";
 import type { ManualState } from "./manual-state.ts";

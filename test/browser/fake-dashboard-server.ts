@@ -85,6 +85,9 @@ export async function servePage(
       response.writeHead(200, { ...API_HEADERS, "content-type": "application/json" });
       return response.end(JSON.stringify({ regions: { weur: regionHistory } }));
     }
+    if (pathname === `${PREFIX}/v1/status`) {
+      return response.writeHead(200, API_HEADERS).end(JSON.stringify({ statuses: [] }));
+    }
     const list = /\/v1\/(blocks|overrides)$/.exec(pathname)?.[1];
     if (list !== undefined) {
       return response.writeHead(200, API_HEADERS).end(JSON.stringify({ [list]: [], cursor: null }));

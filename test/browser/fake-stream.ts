@@ -169,6 +169,18 @@ export class Feed {
           override: null,
         },
       ],
+      statuses: [
+        {
+          state: "at-limit",
+          used: this.#timeline.length,
+          limit: 20,
+          hasQuota: false,
+          retryAt: addHalfWindow(now),
+          bans: [],
+          isEnforced: true,
+          isExact: true,
+        },
+      ],
       story: this.#timeline.slice(-100),
       problem: null,
     };

@@ -63,6 +63,7 @@ const TABLE: readonly [route: string, permitted: readonly string[], body?: objec
   ["GET /v1/usage?rule=mail", [ADMIN, VIEW]],
   ["POST /v1/usage", [ADMIN, VIEW], ann],
   ["POST /v1/find", [ADMIN, VIEW], { key: "ann" }],
+  ["POST /v1/status", [ADMIN, VIEW], { clients: [ann] }],
   ["POST /v1/inspect", [ADMIN, VIEW], ann],
   ["GET /v1/keys/{rule}/{key}", [ADMIN, VIEW]],
   ["POST /v1/rules/{rule}", [ADMIN], { seconds: 0, confirm: true }],

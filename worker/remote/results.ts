@@ -1,5 +1,6 @@
 /** The result types of the HTTP API and of the service binding. */
 
+import type { ClientState } from "../../shared/client-status.ts";
 import type { DecisionSource } from "../../shared/isolate/decision-source.ts";
 import type { CommandResult } from "../../shared/protocol/command-result.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
@@ -156,6 +157,8 @@ export interface Claim {
   readonly blockedUntil: number | null;
   /** The end of a manual or automatic ban. Null if the key is not banned. */
   readonly bannedUntil: number | null;
-  /** The last rejection of a client whose current state is unknown. The other times are null then. */
+  /** Missing if the key's owner was not asked, or did not reply. */
+  readonly state?: ClientState;
+  /** The last rejection of a client about which the hubs have no announcement. */
   readonly rejectedAt?: number;
 }

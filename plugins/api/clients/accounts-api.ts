@@ -3,23 +3,27 @@
  * operations in `worker/operations/`, and converts the outcome.
  */
 
+import type { ClientStatus } from "../../../shared/client-status.ts";
+import type { BanHints, StatusResult } from "../../../shared/protocol/status-query.ts";
+import { IP_PREFIX } from "../../../shared/request/address.ts";
 import { ceilCost } from "../../../shared/rules/costs/cost.ts";
 import { WHOLE_SITE } from "../../../shared/rules/lists/site-bans.ts";
 import { adjust } from "../../../worker/operations/adjustments/adjustments.ts";
 import { charge } from "../../../worker/operations/adjustments/charge.ts";
-import { commandSite } from "../../../worker/operations/bans/site-commands.ts";
+import { commandSite, parseAddress } from "../../../worker/operations/bans/site-commands.ts";
 import type { Scope } from "../../../worker/operations/call.ts";
 import {
   command,
   commandUnlogged,
   listTargets,
 } from "../../../worker/operations/commands/client-commands.ts";
-import type {
-  ClientCall,
-  ClientCommand,
-  ClientOutcome,
+import {
+  type ClientCall,
+  type ClientCommand,
+  type ClientOutcome,
+  hasQuota,
 } from "../../../worker/operations/commands/command-results.ts";
-import type { Counter } from "../../../worker/operations/counter.ts";
+import { type Counter, lookUp } from "../../../worker/operations/counter.ts";
 import { describeAdjustment } from "../../../worker/operations/outcome.ts";
 import type { AdjustmentType } from "../../../worker/operations/request-bounds.ts";
 import { parseBindingOptions } from "../../../worker/remote/binding-options.ts";
@@ -28,8 +32,11 @@ import { toDecision } from "../../../worker/remote/requests-api.ts";
 import type { AccountState, AdjustmentDecision } from "../../../worker/remote/results.ts";
 import type { HubsApi } from "../hubs-api.ts";
 import { parseAdjustment, parseCharge } from "./adjustment-schemas.ts";
-import { addHiddenBans } from "./client-status.ts";
+import { addBanReasons } from "./ban-reasons.ts";
 import { commandByAddress } from "./counter-address.ts";
+import { addHiddenBans } from "./hashed-clients.ts";
+import { BanFinder, buildStatus, fetchStatuses, type Reading } from "./status-reader.ts";
+import { parseStatusRequest } from "./status-schemas.ts";
 
 export class AccountsApi {
   readonly #scope: Scope;
@@ -43,7 +50,12 @@ export class AccountsApi {
   /** @param params `{ seconds }` for a ban, and `{ limit, seconds }` for an override, or `null` to remove that */
   async command(kind: ClientCommand["kind"], client: ClientCall, params?: unknown): Promise<ClientOutcome> {
     const order = parseCommand(kind, params);
-    const outcome = await commandByAddress(this.#scope, this.#hubs, this.#validate(client), order);
+    const outcome = await commandByAddress(
+      linkAddress(this.#scope, client),
+      this.#hubs,
+      this.#validate(client),
+      order,
+    );
     return kind === "block" ? outcome : addHiddenBans(this.#scope, this.#hubs, client, outcome);
   }
 
@@ -51,6 +63,46 @@ export class AccountsApi {
   async inspect(client: ClientCall): Promise<ClientOutcome> {
     const send = client.rule === WHOLE_SITE ? commandSite : command;
     return send(this.#scope, this.#validate(client), { kind: "inspect" });
+  }
+
+  /**
+   * Returns the status of each account of a command's outcome.
+   * @param isInspection true if the outcome has the exact usage. The bans then get their reasons too.
+   */
+  async listStatuses(
+    { counters }: ClientOutcome,
+    isInspection: boolean,
+    { bans: hints, networks }: BanHints = {},
+  ): Promise<readonly ClientStatus[]> {
+    const scope = this.#scope;
+    const finder = new BanFinder(
+      scope,
+      counters.flatMap(({ counter }) => counter ?? []),
+      networks,
+    );
+    return Promise.all(
+      counters.map(async (outcome) => {
+        const { own, bans, counter } = outcome;
+        const fits = counter ? hasQuota(counter.rule, own) : own.blockedUntil === null;
+        const known: Reading = { own, bans, counter, hasQuota: fits, isExact: isInspection };
+        if (!isInspection) {
+          return buildStatus(known);
+        }
+
+        const status = buildStatus(await finder.complete(known, hints));
+        return addBanReasons(scope, outcome, status);
+      }),
+    );
+  }
+
+  /** Reads the status of several clients, at a fraction of the cost of their inspections. */
+  async fetchStatuses(input: unknown): Promise<StatusResult> {
+    const { clients, networks } = parseStatusRequest(input);
+    const queries = clients.map(({ rule, key, by, ...query }) => ({
+      ...query,
+      counters: this.listCounters({ rule, key, byHash: by === "hash" }),
+    }));
+    return { statuses: await fetchStatuses(this.#scope, queries, networks) };
   }
 
   /** The rule and the key may come from a path, a query or RPC, which no schema has checked. */
@@ -74,11 +126,11 @@ export class AccountsApi {
   }
 
   async adjust(type: AdjustmentType, input: unknown): Promise<AdjustmentDecision> {
-    const { rule, key, plan, anchor, who, ...adjustment } = parseAdjustment(type, input);
+    const { rule, key, plan, anchor, who, by, ...adjustment } = parseAdjustment(type, input);
     const amount = type === "refund" ? ceilCost(adjustment.amount) : adjustment.amount;
     const outcome = await adjust(
       this.#scope,
-      { rule, key, plan, anchor, who },
+      { rule, key, plan, anchor, who, byHash: by === "hash" },
       {
         ...adjustment,
         type,
@@ -108,6 +160,27 @@ export class AccountsApi {
   getHash(client: ClientCall): string {
     return listTargets(this.#scope, client)[0][0].hash;
   }
+}
+
+/**
+ * The site-wide ban of an IP address is stored under a hash of its own. This adds the address's hashes under the rules to the
+ * published change, so that the dashboard can tell which of its rows is banned.
+ */
+function linkAddress(scope: Scope, { rule, key }: ClientCall): Scope {
+  const address = rule === WHOLE_SITE ? parseAddress(key)?.format(128) : undefined;
+  const { publish } = scope.caller;
+  if (address === undefined || publish === undefined) {
+    return scope;
+  }
+
+  const others = scope.rules.selectCounters().flatMap((handle) => {
+    const counter = `${handle.rule.key}` === "ip" ? lookUp(handle, IP_PREFIX + address) : undefined;
+    return counter ? [[handle.rule.version, counter.hash] as const] : [];
+  });
+  return {
+    ...scope,
+    caller: { ...scope.caller, publish: (change, displayKey) => publish({ ...change, others }, displayKey) },
+  };
 }
 
 function parseCommand(kind: ClientCommand["kind"], params: unknown): ClientCommand {

@@ -30,6 +30,7 @@ const options = {
 export const topUpSchema = v.strictObject({
   rule,
   key,
+  by: clientSchema.entries.by,
   amount: amountFrom(-LIMIT_MAX),
   carryOver: v.exactOptional(v.boolean()),
   expiresAt: anchor,

@@ -101,6 +101,7 @@ export class ClientSearch {
           key,
           ...(decoded.includes(key) && { isDecoded: true as const }),
           accounts: [],
+          statuses: [],
           ...(await this.#inspect(rule, name).catch(() => undefined)),
         };
       }),
@@ -134,7 +135,8 @@ export class ClientSearch {
       ? this.#accounts.inspect({ rule, key })
       : this.#accounts.command("inspect", { rule, key }));
     const { hash, warning } = outcome;
-    return { hash, accounts: listAccounts(outcome), ...(warning && { warning }) };
+    const statuses = await this.#accounts.listStatuses(outcome, true);
+    return { hash, accounts: listAccounts(outcome), statuses, ...(warning && { warning }) };
   }
 
   /**

@@ -4,12 +4,20 @@
  */
 import type {
   AnnouncementBatch,
+  DenialPeriodView,
   LimitedClients,
   LiveAnnouncement,
   LiveMessage,
   ManualChangeView,
 } from "../../../shared/protocol/dashboard-stream.ts";
 import { isNetworkHash } from "../../../shared/protocol/network-bans.ts";
+import { BAN_HINTS_MAX, type BanHints } from "../../../shared/protocol/status-query.ts";
+import { parseNetwork } from "../../../shared/rules/lists/network.ts";
+import { DENIAL_PERIOD_GAP } from "../../metrics/logic/denials.ts";
+import { listSiteKeys } from "../../metrics/logic/period-bans.ts";
+
+/** Searching a network for a hash takes CPU time. After this time, its clients have been rejected or have left. */
+const RECENT_BAN_MS = 86_400_000;
 
 /** The maximum number of clients with a known change. The oldest are dropped first. */
 const CLIENTS_MAX = 5_000;
@@ -28,6 +36,31 @@ const getChangeId = ({ at, what, hash }: ManualChangeView): string => `${at} ${w
 
 const describeTerms = ({ limit, blockedUntil, bannedUntil }: LiveAnnouncement): string =>
   `${limit} ${blockedUntil !== null} ${bannedUntil !== undefined}`;
+
+type BanHint = NonNullable<BanHints["bans"]>[number];
+
+/** Returns the bans that a client's last rejection points to. */
+export function listRejectionHints(
+  {
+    networkBan,
+    isAddress,
+    last,
+    siteKeys = [],
+  }: Pick<DenialPeriodView, "networkBan" | "isAddress" | "last"> & {
+    readonly siteKeys?: readonly string[] | undefined;
+  },
+  now: number,
+): readonly BanHint[] {
+  const hints = siteKeys.map((network): BanHint => ({ network, isSiteWide: true }));
+  // A client with another kind of key may have moved to another network.
+  if (networkBan && (isAddress || last + DENIAL_PERIOD_GAP > now)) {
+    hints.unshift({ network: networkBan.network, ...(networkBan.isSiteWide && { isSiteWide: true }) });
+  }
+  return hints;
+}
+
+export const mergeHints = (hints: readonly BanHint[]): readonly BanHint[] =>
+  [...new Map(hints.map((hint) => [JSON.stringify(hint), hint])).values()].slice(0, BAN_HINTS_MAX);
 
 export class ClientChanges {
   /** The changes that may concern any client. */
@@ -51,6 +84,32 @@ export class ClientChanges {
     };
   }
 
+  /** Returns the keys of the bans that would apply to a client, as far as its rejections and the operators' changes show. */
+  listBanHints(hash: string, now: number): readonly BanHint[] {
+    const regions = [...this.#byRegion.values()];
+    const periods = regions.flatMap(({ clients }) => clients.filter((client) => client.hash === hash));
+    const linked = regions
+      .flatMap(({ changes }) => changes)
+      .filter(({ what, others }) => what === "block" && others?.some(([, other]) => other === hash));
+
+    return mergeHints([
+      ...periods.flatMap((period) => listRejectionHints({ ...period, siteKeys: listSiteKeys(period) }, now)),
+      ...linked.map(({ key }): BanHint => ({ network: key, isSiteWide: true })),
+    ]);
+  }
+
+  /** Returns the networks that operators have recently banned, newest first. */
+  listBannedNetworks(now: number): readonly string[] {
+    const bans = [...this.#byRegion.values()]
+      .flatMap(({ changes }) => changes)
+      .filter(
+        ({ what, hash, isOver, at }) =>
+          what === "block" && isNetworkHash(hash) && !isOver && at > now - RECENT_BAN_MS,
+      )
+      .sort((a, b) => b.at - a.at);
+    return [...new Set(bans.flatMap(({ key }) => parseNetwork(key)?.text ?? []))].slice(0, BAN_HINTS_MAX);
+  }
+
   /** Records an operator's change of one client, or without a hash of any client. */
   addManualChange(hash: string | undefined, now: number): void {
     const times = { manualAt: now, anyAt: now };
@@ -68,6 +127,7 @@ export class ClientChanges {
       const known = this.#byHash.get(hash)?.terms;
 
       // Reading a client causes a survey. If that counted as a change, each read would cause the next one.
+      // But a survey can overtake the announcement of a change.
       const hasNewTerms = known !== undefined && known !== terms;
       const isChange = hasNewTerms || (!standing && !isSurvey);
       this.#update(hash, { terms, ...(isChange && { anyAt: now }) });

@@ -14,7 +14,7 @@ export class ReadBudget {
 
   /**
    * Takes units from the budget, or returns false if too few are left.
-   * @param isUrgent true for an operator's change. Other reads leave half of the budget for those.
+   * @param isUrgent true for a read that matters more. Other reads leave half of the budget for those.
    */
   take(units: number, isUrgent: boolean, now: number): boolean {
     const fullAt = Math.max(this.#fullAt, now) + units * this.#refillMs;

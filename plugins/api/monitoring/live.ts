@@ -9,6 +9,7 @@ import { getTagDigits } from "../../../shared/keys/key.ts";
 import { REGIONS, type Region } from "../../../shared/places/region.ts";
 import type { LiveClient, LiveMessage } from "../../../shared/protocol/dashboard-stream.ts";
 import { LIVE_UPDATE_INTERVAL } from "../../../shared/protocol/dashboard-stream.ts";
+import type { BanHints } from "../../../shared/protocol/status-query.ts";
 import { getReconnectDelay } from "../../../shared/retry-policy.ts";
 import type { DurationMs } from "../../../shared/time.ts";
 import { durationMs } from "../../../shared/time.ts";
@@ -57,9 +58,16 @@ export interface LiveContext {
   readonly region: Region;
 }
 
-/** Throws `BadRequest` if the selected client's rule or key is not valid for this Worker. */
-export function openLiveStream(context: LiveContext, selected: ClientSelector | undefined): Response {
-  const stream = new LiveStream(context, selected);
+/**
+ * Throws `BadRequest` if the selected client's rule or key is not valid for this Worker.
+ * @param bans what the dashboard knows from the client's earlier rejections
+ */
+export function openLiveStream(
+  context: LiveContext,
+  selected: ClientSelector | undefined,
+  bans?: BanHints["bans"],
+): Response {
+  const stream = new LiveStream(context, selected, bans);
   return new Response(stream.body, { headers: { "Content-Type": "text/event-stream; charset=utf-8" } });
 }
 
@@ -89,12 +97,17 @@ class LiveStream {
   /** The last message about the selected client. */
   #client: LiveClient | undefined;
 
-  constructor(context: LiveContext, selected: ClientSelector | undefined) {
+  constructor(context: LiveContext, selected: ClientSelector | undefined, bans: BanHints["bans"]) {
     this.#context = context;
     this.#selected = selected;
     const counters = selected === undefined ? [] : context.api.accounts.listCounters(selected);
     this.#selectedTags = counters.map(({ rule, hash }) => `${rule.version}.${getTagDigits(hash)}`);
-    this.#watch = selected && new ClientWatch(counters.map(({ hash }) => hash));
+    this.#watch =
+      selected &&
+      new ClientWatch(
+        counters.map(({ hash }) => hash),
+        bans,
+      );
     this.body = new ReadableStream<Uint8Array>(
       {
         start: (controller) => {
@@ -248,7 +261,8 @@ class LiveStream {
     const { api } = this.#context;
     const { rule, key } = selected;
     const identity = { rule, key, hash: api.accounts.getHash(selected) };
-    this.#calls += 2 * this.#selectedTags.length;
+    this.#calls += 4 * this.#selectedTags.length;
+    const hints = this.#watch?.listHints(Date.now());
     try {
       const [outcome, story] = await Promise.all([
         api.accounts.inspect(selected),
@@ -261,6 +275,7 @@ class LiveStream {
         ...identity,
         hash: outcome.hash,
         accounts: listAccounts(outcome),
+        statuses: await api.accounts.listStatuses(outcome, true, hints),
         story,
         warning: outcome.warning,
         siteBans: outcome.siteBans,
@@ -268,7 +283,7 @@ class LiveStream {
       };
     } catch (error) {
       const problem = error instanceof Error ? error.message : String(error);
-      return { kind: "client", at: Date.now(), ...identity, accounts: [], story: [], problem };
+      return { kind: "client", at: Date.now(), ...identity, accounts: [], statuses: [], story: [], problem };
     }
   }
 

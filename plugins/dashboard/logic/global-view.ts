@@ -88,6 +88,8 @@ export class GlobalView {
   #denied: (readonly [from: number, to: number, rule: string, requests: number])[] = [];
   /** Changes that this dashboard has made, and that no hub has reported yet. */
   #ownChanges: readonly OwnChange[] = [];
+  /** See `setUnblocked`. */
+  #unblocked: ReadonlySet<string> = new Set();
   #beganAt = 0;
   #countedAt = 0;
   #receivedAt = 0;
@@ -179,7 +181,19 @@ export class GlobalView {
   }
 
   #listLimited(now: number): readonly LimitedSetEntry[] {
-    return this.#limitedSet.listLimited(epochMs(now)).filter((entry) => !this.#isRuleRelaxed(entry, now));
+    return this.#limitedSet
+      .listLimited(epochMs(now))
+      .filter((entry) => !this.#unblocked.has(entry.hash) && !this.#isRuleRelaxed(entry, now));
+  }
+
+  /** Sets the hashes of the clients that their owners allow again, whatever the hubs report. */
+  setUnblocked(hashes: ReadonlySet<string>): void {
+    this.#unblocked = hashes;
+  }
+
+  /** Returns what the hubs report about a limited client, even if that has ended. */
+  findLimited(hash: string): Readonly<LimitedSetEntry> | undefined {
+    return this.#limitedSet.get(hash);
   }
 
   /**

@@ -9,7 +9,7 @@ import type {
   FoundClient,
   LiveRule,
 } from "../../../shared/protocol/dashboard-stream.ts";
-import { WHOLE_SITE } from "../../../shared/rules/lists/site-bans.ts";
+import type { BanHints, StatusRequest, StatusResult } from "../../../shared/protocol/status-query.ts";
 import { LIMIT_MAX, LIMIT_TIMES_WINDOW_MAX } from "../../../shared/rules/parsing/rule-schema.ts";
 import { reviveUnlimited } from "../../../shared/unlimited.ts";
 import type { SelectedClient } from "./clients/selected-client.ts";
@@ -24,10 +24,17 @@ export interface ApiAccess {
 /**
  * Builds the request for the live stream. The selected client is sent in the body, because URLs are logged.
  */
-export const buildLiveRequest = ({ base }: ApiAccess, selected: SelectedClient | undefined) => ({
-  url: `${base}v1/live`,
-  ...(selected !== undefined && canQueryOwner(selected) && { body: JSON.stringify(toApiClient(selected)) }),
-});
+export function buildLiveRequest(
+  { base }: ApiAccess,
+  selected: SelectedClient | undefined,
+  bans?: BanHints["bans"],
+) {
+  const client = selected !== undefined && canQueryOwner(selected) && toApiClient(selected);
+  return {
+    url: `${base}v1/live`,
+    ...(client && { body: JSON.stringify({ ...client, ...(bans?.length && { bans }) }) }),
+  };
+}
 
 const HASH_PATTERN = /^[0-9a-f]{16}(?:[0-9a-f]{16})?$/;
 /** Masked keys end in `*`, and shortened ones in `…`. */
@@ -40,11 +47,13 @@ const getKeyOrHash = (selected: SelectedClient): string =>
   isByHash(selected) && selected.hash !== null ? selected.hash : selected.key;
 
 /** Converts a client to the format that the API expects. */
-const toApiClient = (selected: SelectedClient) => ({
+export const toApiClient = (selected: SelectedClient) => ({
   rule: selected.rule,
   key: getKeyOrHash(selected),
-  ...(isByHash(selected) && { by: "hash" }),
+  ...(isByHash(selected) && { by: "hash" as const }),
 });
+
+export const hasReadableKey = (client: SelectedClient): boolean => !isByHash(client);
 
 /**
  * Returns true if the client's owner can be queried. If an isolate reports no hash, the page knows only the
@@ -132,13 +141,32 @@ export async function executeAction(
 export const findClient = async (access: ApiAccess, key: string): Promise<readonly FoundClient[]> =>
   ((await postJson(access, "find", { key })) as { readonly found: readonly FoundClient[] }).found;
 
-/** Returns the end of the site-wide ban with this key, or 0. */
-export async function fetchSiteBanEnd(access: ApiAccess, key: string): Promise<number> {
-  const { accounts } = (await postJson(access, "inspect", {
-    rule: WHOLE_SITE,
-    key,
-  })) as OperatorActionResponse;
-  return accounts[0]?.blockedUntil ?? 0;
+export const fetchStatuses = async (access: ApiAccess, request: StatusRequest): Promise<StatusResult> =>
+  (await postJson(access, "status", request)) as StatusResult;
+
+/** Returns the keys under which a usage report shows a customer. The key is sent in the body, because URLs are logged. */
+export async function fetchUsageKeys(access: ApiAccess, query: object): Promise<readonly string[]> {
+  const { usage } = (await postJson(access, "usage", query)) as {
+    readonly usage: readonly { readonly key: string }[];
+  };
+  return usage.map(({ key }) => key);
+}
+
+export interface TopUp {
+  readonly amount: number;
+  readonly carryOver: boolean;
+  readonly idempotencyKey: string;
+  readonly who?: string;
+}
+
+/** Returns the Worker's warning, if it has one. */
+export async function executeTopUp(
+  access: ApiAccess,
+  client: SelectedClient,
+  topUp: TopUp,
+): Promise<string | undefined> {
+  const response = await postJson(access, "top-up", { ...toApiClient(client), ...topUp });
+  return (response as { readonly decision: { readonly warning?: string } }).decision.warning;
 }
 
 /** Returns the warning about the banned networks and site-wide bans that reject a client with a readable key. */

@@ -13,9 +13,7 @@ const root = document.getElementById("root") ?? document.body;
 
 // If the file cannot be loaded, the dashboard asks for the token as it does in production.
 const cluster = await detectCluster(base).catch(() => undefined);
-const store: Store = new Store(base, cluster, () =>
-  render(<App store={store} model={store.buildModel()} />, root),
-);
+const store: Store = new Store(base, cluster, (model) => render(<App store={store} model={model} />, root));
 
 root.replaceChildren();
 addEventListener("hashchange", () => store.readUrl());

@@ -143,7 +143,7 @@ export const getBusiestAccount = (client: LiveClient | null) =>
   client?.accounts.toSorted((a, b) => b.count - a.count || b.epoch - a.epoch)[0];
 
 function getOwnerCount(client: LiveClient | null): number | undefined {
-  const account = getBusiestAccount(client);
+  const account = client?.isOutdated ? undefined : getBusiestAccount(client);
   return account !== undefined && (account.epoch > 0 || account.count > 0) ? account.count : undefined;
 }
 

@@ -9,9 +9,10 @@
  */
 import type { LiveMessage } from "../../../shared/protocol/dashboard-stream.ts";
 import { formatUrlState, parseUrlState, type UrlState, type View } from "./address-bar.ts";
-import { type ApiAccess, buildLiveRequest, fetchHistory } from "./admin.ts";
+import { type ApiAccess, buildLiveRequest, fetchHistory, fetchStatuses } from "./admin.ts";
 import type { GroupLine } from "./clients/limited-overview.ts";
 import type { SelectedClient } from "./clients/selected-client.ts";
+import { listHistoryHints, StatusLoader } from "./clients/status-loader.ts";
 import type { Cluster } from "./demo/cluster.ts";
 import { getErrorMessage } from "./format.ts";
 import { buildModel, type Model } from "./model.ts";
@@ -61,10 +62,13 @@ export class Store {
   readonly state: State = createState();
   readonly history: HistoryLoader;
   readonly ruleTraffic: RuleTraffic;
+  readonly statuses: StatusLoader;
   /** Exists only in the local cluster. */
   readonly cluster: Cluster | undefined;
   /** The number of announcements from the owners at each POP. */
   readonly announcements = new Map<string, number>();
+  /** The keys that searches have found, by their hashes. */
+  readonly searchedKeys = new Map<string, string>();
   ui: UiState;
   /** The token is kept only here, in the page's memory. */
   access: ApiAccess | undefined;
@@ -74,7 +78,7 @@ export class Store {
   /** The name that the operator entered last. */
   operator = "";
   readonly #base: string;
-  readonly #render: () => void;
+  readonly #render: (model: Model) => void;
   #stop = (): void => undefined;
   #status: StreamStatus = { kind: "connecting" };
   #lastMessageAt: number | undefined;
@@ -82,9 +86,10 @@ export class Store {
   #clockOffsetMs = 0;
   #renderTimer: ReturnType<typeof setTimeout> | undefined;
   #renderedAt = 0;
+  #shownClients: SelectedClient[] = [];
 
   /** @param base the URL of the API */
-  constructor(base: string, cluster: Cluster | undefined, render: () => void) {
+  constructor(base: string, cluster: Cluster | undefined, render: (model: Model) => void) {
     [this.#base, this.cluster, this.#render] = [base, cluster, render];
     const options: HistoryLoaderOptions = {
       state: this.state,
@@ -94,6 +99,10 @@ export class Store {
     };
     this.history = new HistoryLoader(options);
     this.ruleTraffic = new RuleTraffic(options);
+    this.statuses = new StatusLoader({
+      ...options,
+      query: async (request) => fetchStatuses(this.requireAccess(), request),
+    });
     this.ui = this.#fromUrl(parseUrlState(location.hash));
     this.history.setRuleFilter(this.ui.ruleFilter);
   }
@@ -233,8 +242,9 @@ export class Store {
     if (this.access === undefined) {
       return;
     }
+    const { client } = this.ui;
     this.#stop = openLiveStream({
-      ...buildLiveRequest(this.access, this.ui.client),
+      ...buildLiveRequest(this.access, client, client && listHistoryHints(this.state, client, this.now)),
       token: this.access.token,
       onMessage: (message) => this.#onMessage(message),
       onStatus: (status) => {
@@ -281,6 +291,11 @@ export class Store {
     }
   }
 
+  /** Called during a render, by each component that shows the status of these clients. */
+  showStatuses(clients: readonly SelectedClient[]): void {
+    this.#shownClients.push(...clients);
+  }
+
   /** Called once a second. */
   tick(): void {
     const { view, ruleFilter } = this.ui;
@@ -301,7 +316,12 @@ export class Store {
   renderNow(): void {
     clearTimeout(this.#renderTimer);
     this.#renderTimer = undefined;
-    this.#render();
+    this.#shownClients = [];
+    const model = this.buildModel();
+    this.#render(model);
+    if (this.connection.kind === "live" && this.access !== undefined && !document.hidden) {
+      this.statuses.refresh(model, this.#shownClients);
+    }
     this.#renderedAt = performance.now();
   }
 }

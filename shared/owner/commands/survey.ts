@@ -21,7 +21,7 @@ export function buildSurvey(account: Account, now: EpochMs, overLimitUntil?: Epo
   // An epoch that is not stored yet is used again after the next load. Hubs would then drop that load's first
   // announcements as duplicates.
   const order = account.epochUnwritten && account.epoch > 0 && { epoch: account.epoch - 1, version: now };
-  return { ...buildAnnouncement(account, now, overLimitUntil), ...order, tell: true };
+  return { ...buildAnnouncement(account, now, overLimitUntil), ...order, tell: true, isSurvey: true };
 }
 
 /**

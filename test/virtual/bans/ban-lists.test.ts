@@ -382,7 +382,7 @@ describe("the CLI", () => {
     expect((await run("inspect api busy")).stdout).toMatch(/ 20 20 TIME over its limit until TIME\n$/);
     await client.block("api", "busy", 3_600);
     expect((await run("inspect api busy")).stdout).toMatch(
-      / banned until TIME, over its limit until TIME\n\nTo see the author .*\n$/,
+      / banned until TIME, over its limit until TIME\n\nBanned under api by \w+\.\n$/,
     );
     await client.unblock("api", "busy");
   });

@@ -53,6 +53,7 @@ it.each([0, 3, 1_001])("does not read a client again that has stopped after %i r
 it.each([
   ["a request", () => fetch("/", { ip }), { count: 1 }],
   ["a top-up from code", () => code("topUp", "api", ip, 5), { limit: 1_005 }],
+  ["a set count from code", () => code("setCount", "api", ip, 40), { count: 40 }],
   ["an override from code", () => code("override", "api", ip, 7, "1h"), { limit: 7 }],
   ["a rule change", () => http("rules/api", { limit: 2_000, seconds: 600 }), { limit: 2_000 }],
   [

@@ -34,7 +34,7 @@ it.each(["LHR", "NRT"])("lists a client that was rejected in %s until it may ret
   ]);
   await site.advance(50 * SECOND);
   await site.resetObjects("hub");
-  expect(await list()).toMatch(/^ip=198\.51\.100\.7 +api +last rejected at \d{4}-/m);
+  expect(await list()).toMatch(/^ip=198\.51\.100\.7 +api +over its limit until \d{4}-/m);
   expect(await list("--rule", "other")).toMatch(/^No client/);
   expect(await send()).toBe(429);
   await site.advance(3 * MINUTE);

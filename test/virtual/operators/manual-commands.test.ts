@@ -118,6 +118,7 @@ it("every POP rejects a banned client that it has never seen, without calling th
     claimedUntil: null,
     blockedUntil: expect.any(Number),
     bannedUntil: expect.any(Number),
+    state: "banned",
   };
   expect((body as { claims: object[] }).claims).toContainEqual(claim);
 });

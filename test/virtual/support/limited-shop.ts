@@ -3,6 +3,7 @@ import { expect } from "vitest";
 import { describeClientStatus } from "../../../plugins/dashboard/page/clients/client-status.ts";
 import { buildTableRows } from "../../../plugins/dashboard/page/clients/client-table.ts";
 import { createCachedHistory, mergeHistory } from "../../../plugins/dashboard/page/clients/denial-history.ts";
+import { getClientId } from "../../../plugins/dashboard/page/clients/known-status.ts";
 import { buildModel } from "../../../plugins/dashboard/page/model.ts";
 import { createState } from "../../../plugins/dashboard/page/stream/state.ts";
 import { applyMessage } from "../../../plugins/dashboard/page/stream/state-updates.ts";
@@ -106,8 +107,12 @@ export function useShop() {
       getStatus: (user: string): string => listRows().find(({ name }) => name === user)?.status ?? "unlisted",
       /** Returns the sentence that the search and the side panel show. */
       async search(key: string, rule: string): Promise<string> {
-        const [{ hash, accounts }] = (await http("find", { key, rule })).found;
-        return describeClientStatus(state, getModel().limited, { rule, hash, key }, accounts, now());
+        const [{ hash, statuses }] = (await http("find", { key, rule })).found;
+        const client = { rule, hash, key };
+        state.statuses.set(getClientId(client), { client, status: statuses[0], at: now() });
+        const sentence = describeClientStatus(getModel(), client);
+        state.statuses.clear();
+        return sentence;
       },
       /** Continues with a new stream, as the page does after a deployment. */
       async reconnect(): Promise<void> {

@@ -347,7 +347,7 @@ export async function commandSite(
   const isOwn = (shown: string): boolean => entries.some((one) => one.account.key === shown);
   const isLift = kind !== "block" && kind !== "inspect";
   if (kind !== "inspect") {
-    for (const one of keptLongerBan ? [] : entries) {
+    for (const one of entries.filter(({ found }) => (isLift ? found : !keptLongerBan))) {
       caller.publish?.({ ...change, key: one.hash }, one.account.key);
     }
     // What remains after a lift is read from this isolate's list.

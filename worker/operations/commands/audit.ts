@@ -22,6 +22,8 @@ export interface ManualChange {
   readonly amount?: number;
   /** For a bulk change: how many clients it reached. `key` then describes what they have in common. */
   readonly clients?: number;
+  /** Only in the dashboard's history: see `ManualChangeView`. */
+  readonly others?: readonly (readonly [rule: string, hash: string])[];
 }
 
 /** A change of a rule has no key, and may have additional fields. An import has no rule either. */

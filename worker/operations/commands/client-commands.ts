@@ -261,7 +261,11 @@ export async function command(
   if (isHash) {
     return repeatForHash(resolved);
   }
-  const changedGroups = outcomes.filter((group) => !group.every(({ keptLongerBan }) => keptLongerBan));
+  // A reset always takes effect, even if it finds no usage.
+  const mayFindNothing = (order.kind === "unban" || order.kind === "override") && !hadRangeBan;
+  const isUnchanged = ({ keptLongerBan, account }: CounterOutcome): boolean =>
+    keptLongerBan === true || (mayFindNothing && account.found === false);
+  const changedGroups = outcomes.filter((group) => !group.every(isUnchanged));
   for (const [{ hash, account }] of changedGroups) {
     publish?.({ ...change, key: hash }, account.key);
   }
@@ -542,13 +546,41 @@ async function sendToNetwork(
   };
 }
 
+/**
+ * Sends a command that only reads. An owner learns of a plan's new limit from the next request under that plan, so a client
+ * with a plan may be read again under it.
+ */
+export async function readCounter(
+  { env, rules, background }: Scope,
+  target: Counter,
+  action: CommandAction,
+): Promise<Awaited<ReturnType<typeof callOwner>> & { readonly counter: Counter }> {
+  const read = async (counter: Counter) => {
+    const send = () => callOwner(env, counter.rule, counter.named, action, background);
+    return { ...(await sendToAllGroups({ env, background }, counter, action, send)), counter };
+  };
+
+  const reply = await read(target);
+  const { plan, limit } = reply.result;
+  const handle = rules
+    .listByName(target.rule.name)
+    .find(({ rule }) => rule.sharesId && rule.plan?.name === plan);
+  if (handle === undefined || plan === undefined) {
+    return reply;
+  }
+
+  const counter = target.with({}, handle);
+  return handle.change || handle.rule.limit !== limit ? read(counter) : { ...reply, counter };
+}
+
 async function sendToCounter(
-  { env, background, caller }: Scope,
+  scope: Scope,
   target: Counter,
   action: CommandAction,
   who: string | undefined,
   reason?: string,
 ): Promise<CounterOutcome> {
+  const { env, background, caller } = scope;
   const { handle, rule, named, hash } = target;
   const stamp = "until" in action && { stamp: handle.createStamp(caller.by, who, reason) };
 
@@ -558,7 +590,10 @@ async function sendToCounter(
   }
   const stamped = { ...action, ...stamp };
   const send = () => callOwner(env, rule, named, stamped, background);
-  const { result, links } = await sendToAllGroups({ env, background }, target, stamped, send);
+  const { result, links, counter } =
+    action.kind === "peek"
+      ? await readCounter(scope, target, action)
+      : { ...(await sendToAllGroups(scope, target, stamped, send)), counter: target };
   if (stamp) {
     target.markListed();
   }
@@ -580,10 +615,11 @@ async function sendToCounter(
   const bans = await target.findNetworkBans(background);
   const account = { ...result, ...(plan !== undefined && { plan }) };
   // A site-wide ban also applies under a rule that is not enforced.
-  const isAllowed = (!handle.isEnforced && bans.length === 0) || target.checkAccessLists();
+  const isAllowed = (!counter.handle.isEnforced && bans.length === 0) || target.checkAccessLists();
   const outcome = describeAccount(rule, account, hash, isAllowed, bans);
   return {
     ...outcome,
+    counter,
     links,
     warning: describeBans("client", bans, action),
     keptLongerBan: hasKeptLongerBan(action, account.bannedUntil),

@@ -10,6 +10,7 @@ import { type EpochMs, epochMs } from "../../../shared/time.ts";
 import { decodeLimit, type Limit } from "../../../shared/unlimited.ts";
 import { getOwnerReason } from "../../engine/owners/verdict.ts";
 import type { Call } from "../call.ts";
+import type { Counter } from "../counter.ts";
 import { buildOutcome, type CallOutcome, readAccount } from "../outcome.ts";
 import type { NetworkOption, Seconds } from "./command-types.ts";
 
@@ -41,6 +42,11 @@ export type ClientCall = Omit<Call, "cost" | "plan" | "limit">;
 export interface CounterOutcome extends CallOutcome {
   readonly account: CommandResult;
   readonly hash: KeyHash;
+  /** The account without the bans of networks, and those bans. */
+  readonly own: CommandResult;
+  readonly bans: readonly FoundBan[];
+  /** Missing for a network and for the whole site. */
+  readonly counter?: Counter | undefined;
   /** The banned networks that contain the key, other than the key itself. */
   readonly bannedNetworks?: readonly string[] | undefined;
   /** The keys of the site-wide bans that apply to the key, other than the key itself. */
@@ -89,6 +95,12 @@ export function describeBans(
     .join(". Also, ");
 }
 
+const getRemaining = (rule: Rule, { limit, count }: CommandResult): number =>
+  (limit === rule.limit ? getCapacity(rule) : limit) - count;
+
+export const hasQuota = (rule: Rule, account: CommandResult): boolean =>
+  account.blockedUntil === null && getRemaining(rule, account) > 0;
+
 /**
  * @param isAllowed set if the key's requests are allowed or rejected regardless of its counter
  * @param bans the banned networks that contain the key
@@ -106,18 +118,16 @@ export function describeAccount(
     bans.length === 0
       ? own
       : { ...own, blockedUntil: extend(own.blockedUntil), bannedUntil: extend(own.bannedUntil) };
-  const { limit, count, blockedUntil } = account;
-  const remaining = (limit === rule.limit ? getCapacity(rule) : limit) - count;
-  const hasQuota = blockedUntil === null && remaining > 0 && isAllowed !== false;
+  const fits = hasQuota(rule, account) && isAllowed !== false;
   const outcome = buildOutcome(rule, {
     ...readAccount(rule, account),
-    admitted: isAllowed ?? hasQuota,
-    remaining: hasQuota ? remaining : 0,
+    admitted: isAllowed ?? fits,
+    remaining: fits ? getRemaining(rule, account) : 0,
     reason: isAllowed === false ? "denied" : getOwnerReason(account, false),
     // Without a block, reservations hold the quota. They may be released at any moment.
-    retryAt: isAllowed === false ? undefined : (blockedUntil ?? epochMs(Date.now())),
+    retryAt: isAllowed === false ? undefined : (account.blockedUntil ?? epochMs(Date.now())),
   });
-  return { ...outcome, account, hash, ...listBans(bans) };
+  return { ...outcome, account, hash, own, bans, ...listBans(bans) };
 }
 
 export function toAction(order: ClientCommand): CommandAction {

@@ -7,8 +7,10 @@ import {
   type ActionResult,
   changeInBulk,
   executeAction,
+  executeTopUp,
   fetchBanWarning,
   type OperatorAction,
+  type TopUp,
 } from "../admin.ts";
 import { listNetworkBanned } from "../clients/denial-history.ts";
 import type { SelectedClient } from "../clients/selected-client.ts";
@@ -36,7 +38,9 @@ async function executeOne(
   const result = await executeAction(store.requireAccess(), client, { kind: what, ...fields });
   store.state.ownCommands += 1;
   const { rule, key, hash } = client;
-  if (hash !== null && !result.keptLongerBan) {
+  store.state.changes.addManualChange(hash ?? undefined, store.now);
+  const foundNothing = result.found === false && what !== "unblock";
+  if (hash !== null && !result.keptLongerBan && !foundNothing) {
     store.state.everywhere.addOwnChange(
       { ...toChangeFields(fields), what, rule, key, hash, at: store.now, by: "you" },
       sentAt,
@@ -114,6 +118,19 @@ export async function changeClient(
   const shown = changes[0]?.key;
   const name = formatKey(shownAs?.key ?? (shown === `ip=${client.key}` ? shown : client.key));
   store.update({ notice: buildNotice(lastAction, name, changes, store.now) });
+}
+
+/** Rejects with a message for the operator. */
+export async function topUpClient(store: Store, client: SelectedClient, topUp: TopUp): Promise<void> {
+  const warning = await executeTopUp(store.requireAccess(), client, { ...topUp, ...getAuthor(store) });
+  store.state.changes.addManualChange(client.hash ?? undefined, store.now);
+
+  const added = `Added ${formatCount(topUp.amount)} to the ${topUp.carryOver ? "credits" : "quota"} of ${formatKey(client.key)} under ${client.rule}.`;
+  store.update({
+    notice: { text: warning ? `${added} Warning: ${warning}.` : added, isError: warning !== undefined },
+  });
+  // The history has no top-ups, so the stream would take this one for an ordinary change, which may have to wait.
+  store.connect();
 }
 
 export interface GroupAction {

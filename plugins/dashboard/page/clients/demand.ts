@@ -13,6 +13,12 @@ const STEADY_MS = 30_000;
 /** A client without a denial in this time has stopped or slowed down. */
 const RECENT_MS = 60_000;
 
+/** The demand is estimated for at most this many times as long as it was observed. A burst says nothing about a month. */
+const EXTRAPOLATION_MAX = 60;
+const OBSERVED_MIN_MS = 1_000;
+/** Hubs measure the current rate over this time. */
+const RATE_MS = 5_000;
+
 /** Returns `undefined` if the demand is unknown. */
 export function getForecast(row: LimitedRow, now: number): UnblockForecast | undefined {
   const { quota: clientQuota, perSecond, denied, since, last, blocked } = row;
@@ -24,8 +30,15 @@ export function getForecast(row: LimitedRow, now: number): UnblockForecast | und
   if (last <= now - RECENT_MS) {
     return undefined;
   }
-  const isSteady = last - since >= STEADY_MS;
-  const deniedPerSecond = perSecond > 0 ? perSecond : isSteady ? (1_000 * denied) / (last - since) : 0;
+  const observedMs = Math.max(OBSERVED_MIN_MS, last - since);
+  if (clientQuota.windowMs > EXTRAPOLATION_MAX * observedMs) {
+    return undefined;
+  }
+
+  // The current rate is that of a few seconds, so a long window needs the average.
+  const isRateUseful = perSecond > 0 && clientQuota.windowMs <= EXTRAPOLATION_MAX * RATE_MS;
+  const average = observedMs >= STEADY_MS || perSecond > 0 ? (1_000 * denied) / observedMs : 0;
+  const deniedPerSecond = isRateUseful ? perSecond : average;
   return deniedPerSecond > 0
     ? forecastUnblock(clientQuota, deniedPerSecond, blocked !== undefined)
     : undefined;

@@ -44,7 +44,12 @@ export function buildTimeline(state: State, client: SelectedClient, now: number)
     };
   });
   const changes = listManualChanges(state)
-    .filter(({ hash, rule, key }) => hashes.has(hash) || (rule === WHOLE_SITE && isOwnSiteKey(key)))
+    .filter(
+      ({ hash, rule, key, others = [] }) =>
+        hashes.has(hash) ||
+        (rule === WHOLE_SITE && isOwnSiteKey(key)) ||
+        others.some(([, other]) => hashes.has(other)),
+    )
     .map(
       (change): TimelineLine => ({
         id: `${change.at} ${change.what} ${change.rule}`,

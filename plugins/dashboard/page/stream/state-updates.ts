@@ -17,11 +17,22 @@ import { getClaimId, getRuleKey, type State } from "./state.ts";
 /** The maximum number of claims to keep. The oldest are dropped first. */
 const CLAIMS_MAX = 5_000;
 
+/** A stream sends something every five seconds, so a longer silence is a pause. */
+const PAUSE_MIN_MS = 15_000;
+
 /** Applies a message to the state. Returns the new announcements, without those that were already active. */
 export function applyMessage(state: State, message: LiveMessage): readonly LiveAnnouncement[] {
   state.gaps.onMessage(message, state.now);
+  // A deployment or a pause may have changed any client, without a message.
+  if (message.kind === "hello" && state.beganAt > 0) {
+    const isDeployed = JSON.stringify(message.rules) !== JSON.stringify(state.deployed);
+    if (isDeployed || message.now - state.now > PAUSE_MIN_MS) {
+      state.changes.addManualChange(undefined, message.now);
+    }
+  }
   state.now = Math.max(state.now, message.kind === "hello" ? message.now : message.at);
   state.everywhere.onMessage(message);
+  state.changes.onMessage(message, state.now);
   switch (message.kind) {
     case "hello":
       state.pop = message.pop;

@@ -1,5 +1,6 @@
 /** The dashboard's state, built from the messages of the stream. Nothing here uses the clock or the DOM. */
 
+import type { ClientStatus } from "../../../../shared/client-status.ts";
 import type {
   Accuracy,
   Counts,
@@ -10,7 +11,9 @@ import type {
   LiveClient,
   LiveRule,
 } from "../../../../shared/protocol/dashboard-stream.ts";
+import { ClientChanges } from "../../../api/logic/client-changes.ts";
 import { GlobalView } from "../../logic/global-view.ts";
+import type { SelectedClient } from "../clients/selected-client.ts";
 import { Series } from "../traffic/series.ts";
 import { StreamGaps } from "./stream-gaps.ts";
 
@@ -22,6 +25,16 @@ export interface CachedHistory {
   readonly episodes: Map<string, readonly DenialPeriodView[]>;
   /** The end of the latest denial period that was evicted; 0 if none was. */
   forgottenAt: number;
+}
+
+/** A client's status, as the Worker has read it from the client's owner. */
+export interface KnownStatus {
+  readonly client: SelectedClient;
+  readonly status: ClientStatus;
+  /** When the read began. */
+  readonly at: number;
+  /** The usage that isolates had reported by then. */
+  readonly reported?: number | undefined;
 }
 
 export interface State {
@@ -47,6 +60,9 @@ export interface State {
   /** The last announcement for each key, by `getClaimId`. Oldest first. */
   readonly claims: Map<string, LiveAnnouncement>;
   client: LiveClient | null;
+  /** The statuses of other clients, by `getClientId`. Oldest first. */
+  readonly statuses: Map<string, KnownStatus>;
+  readonly changes: ClientChanges;
   accuracy: Accuracy | null;
   /** Limited clients and manual changes of all regions. */
   readonly everywhere: GlobalView;
@@ -75,6 +91,8 @@ export const createState = (): State => ({
   silent: new Map(),
   claims: new Map(),
   client: null,
+  statuses: new Map(),
+  changes: new ClientChanges(),
   accuracy: null,
   everywhere: new GlobalView(),
   announcements: 0,

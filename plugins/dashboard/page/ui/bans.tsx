@@ -21,6 +21,7 @@ import {
 import { formatCount, getErrorMessage, pluralize } from "../format.ts";
 import { formatAuthor, formatCommonAttributes, formatQuota, formatTimeOfDay } from "../phrases.ts";
 import type { ViewLoader } from "../view-loader.ts";
+import { StatusPill } from "./clients.tsx";
 import { Card, type Column, Empty, Key, Pill, sortRows, Table, useSorting } from "./common.tsx";
 import { type Dashboard, useDashboard } from "./context.ts";
 import { DataAge, useViewLoader } from "./data-age.tsx";
@@ -108,6 +109,7 @@ function buildColumns(
       getSortValue: ({ rule }) => rule,
       render: ({ rule }) => (rule === WHOLE_SITE ? "Whole site" : rule),
     },
+    { name: "Status", render: (row) => <Status row={row} /> },
     ...(name === "overrides"
       ? [{ name: "Limit", getSortValue: ({ limit }: BanRow) => limit, render: formatLimit }]
       : []),
@@ -257,6 +259,19 @@ function EmptyList({ name, total, error }: EmptyListProps): VNode {
       {state.mayChange ? howTo : "Sign in with the admin token to add one."}
     </Empty>
   );
+}
+
+/** An entry can have no effect, as for a client on an allow list. A network or a group has no single status. */
+function Status({ row: { rule, target, shownAs } }: { readonly row: BanRow }): VNode | null {
+  const { store, model } = useDashboard();
+  const client = rule === WHOLE_SITE || !("client" in target) ? shownAs : target.client;
+  if (client === undefined || isNetworkHash(client.hash ?? "")) {
+    return null;
+  }
+
+  store.showStatuses([client]);
+  const { state, isKnown } = model.getView(client);
+  return isKnown || state !== "allowed" ? <StatusPill status={state} /> : null;
 }
 
 function Target({ row }: { readonly row: BanRow }): VNode {

@@ -1,25 +1,22 @@
 /** The side panel for one client: its state, the actions on it, its timeline and its counter. */
 
 import type { VNode } from "preact";
-import { useEffect, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
+import { isConcurrencyLimit } from "../../../../shared/algorithms/table.ts";
+import { type ClientBan, getUsedFraction } from "../../../../shared/client-status.ts";
 import { isForever } from "../../../../shared/forever.ts";
 import { formatKey } from "../../../../shared/keys/display.ts";
+import { escapeUnsafe } from "../../../../shared/quote.ts";
 import { isOneClient } from "../../../../shared/rules/lists/site-bans.ts";
-import type { ActiveManualChange } from "../../logic/global-view.ts";
-import { canQueryOwner, fetchSiteBanEnd, isUnlimited, type OperatorActionKind } from "../admin.ts";
+import { canQueryOwner, hasReadableKey, isUnlimited, type OperatorActionKind } from "../admin.ts";
 import { changeClient } from "../bans/actions.ts";
 import { getSiteKey, isSiteKeyOf } from "../bans/site-ban.ts";
 import { describeClientStatus } from "../clients/client-status.ts";
-import { type ClientStatus, getUsageStatus, getUsedFraction } from "../clients/client-table.ts";
+import type { ClientView } from "../clients/client-views.ts";
 import { describeCredits } from "../clients/credits.ts";
 import { describeDemand } from "../clients/demand.ts";
-import {
-  createQuotaLookup,
-  type LimitedRow,
-  listDenialPeriods,
-  listManualChanges,
-  listNetworkBanned,
-} from "../clients/denial-history.ts";
+import { createQuotaLookup, type LimitedRow, listDenialPeriods } from "../clients/denial-history.ts";
+import { findKnownStatus } from "../clients/known-status.ts";
 import type { SelectedClient } from "../clients/selected-client.ts";
 import { buildTimeline, describeEvent } from "../clients/timeline.ts";
 import { formatApproxDuration, formatClock, formatCount, formatTimeLeft } from "../format.ts";
@@ -31,15 +28,19 @@ import { REASONS, STATUS_LABELS, StatusPill } from "./clients.tsx";
 import { ErrorText, Facts, Key, Meter } from "./common.tsx";
 import { type Dashboard, useDashboard, useTask } from "./context.ts";
 import { Panel } from "./panel.tsx";
+import { TopUpForm } from "./top-up-form.tsx";
 
 const POPS_NAMED_MAX = 6;
 const EVENTS_MAX = 50;
 
-const ACTIONS: readonly (readonly [OperatorActionKind, string])[] = [
+type PanelAction = OperatorActionKind | "top-up";
+
+const ACTIONS: readonly (readonly [PanelAction, string])[] = [
   ["unban", "Lift ban"],
   ["unblock", "Reset counter"],
   ["block", "Ban"],
   ["override", "Override limit"],
+  ["top-up", "Top up"],
 ];
 
 /** A client from the page's URL is known only by its hash, until a message contains its readable key. */
@@ -53,153 +54,84 @@ function resolveClient({ store: { state }, model }: Dashboard, client: SelectedC
   return { ...client, key, others: client.others ?? known?.others ?? [] };
 }
 
-/**
- * Loads the site-wide ban of a hashed client's IP address. The Worker cannot find it from the client's hash, and the stream
- * reports it only for a few minutes after a rejection.
- */
-function useAddressBan(
-  key: string | undefined,
-): { readonly key: string; readonly until: number } | undefined {
-  const { store, model } = useDashboard();
-  const [ban, setBan] = useState({ key: "", until: 0 });
-  const lastChangeAt = listManualChanges(store.state)[0]?.at;
-
-  useEffect(() => {
-    let isLatest = true;
-    if (key !== undefined) {
-      fetchSiteBanEnd(store.requireAccess(), key).then(
-        (until) => isLatest && setBan({ key, until }),
-        () => undefined,
-      );
-    }
-    return () => {
-      isLatest = false;
-    };
-  }, [key, lastChangeAt, [...store.state.limited.values()][0]?.networksId]);
-
-  return ban.key === key && ban.until > model.now ? ban : undefined;
-}
-
 const isSameClient = (a: Pick<SelectedClient, "rule" | "hash">, b: SelectedClient): boolean =>
   a.rule === b.rule && a.hash === b.hash;
-
-const findActiveChange = (
-  { model }: Dashboard,
-  client: SelectedClient,
-  kind: "block" | "override",
-): ActiveManualChange | undefined =>
-  model.activeChanges.find((change) => change.what === kind && isSameClient(change, client));
 
 interface ClientUsage {
   /** Exists while the client is limited. */
   readonly row: LimitedRow | undefined;
-  readonly override: ActiveManualChange | undefined;
   readonly account: ReturnType<typeof getBusiestAccount>;
   readonly quota: LimitedRow["quota"] | undefined;
   /** The limit without top-ups and credits. */
   readonly baseLimit: number | undefined;
-  readonly limit: number | undefined;
-  readonly used: number | undefined;
+  readonly view: ClientView;
 }
 
-function getClientUsage(dashboard: Dashboard, client: SelectedClient): ClientUsage {
-  const { store, model } = dashboard;
-  const row = model.limited.find((entry) => isSameClient(entry, client));
-  const override = findActiveChange(dashboard, client, "override");
+function getClientUsage({ store, model }: Dashboard, client: SelectedClient): ClientUsage {
+  const row = model.getReports(client).rejected;
   const account = getBusiestAccount(store.state.client);
   const quota =
     row?.quota ??
     createQuotaLookup(store.state, model.now)({ version: "", rule: client.rule, hash: client.hash });
 
   const topUp = (account?.topUp ?? 0) + (account?.creditQuota ?? 0);
-  // An override takes precedence, because the stream reports a new one before the owner's account does.
-  const baseLimit = override?.limit ?? (account ? Math.max(0, account.limit - topUp) : quota?.limit);
-  const limit = baseLimit === undefined ? undefined : baseLimit + topUp;
-  const used = account?.count ?? model.snapshot.chosen?.used;
-  return { row, override, account, quota, baseLimit, limit, used };
+  const baseLimit = account ? Math.max(0, account.limit - topUp) : quota?.limit;
+  return { row, account, quota, baseLimit, view: model.getView(client) };
 }
 
-interface ClientBans {
-  /** Whether the client itself is banned under its rule. */
-  readonly hasOwnBan: boolean;
-  readonly networkBan: ReturnType<typeof listNetworkBanned>[number]["networkBan"] | undefined;
-  /** The end of the site-wide ban of a hashed client's IP address. */
-  readonly addressBanUntil: number | undefined;
-  /** The keys of the site-wide bans that apply to the client. */
-  readonly siteBans: readonly string[];
-  /** The one among them that bans only this client. */
-  readonly ownSiteBan: string | undefined;
-  /** The key with which a site-wide ban is set. */
-  readonly siteKey: string | undefined;
-  /** The key with which `ownSiteBan` is lifted. */
-  readonly liftKey: string | undefined;
+/** The keys with which the client's site-wide ban is set and lifted. */
+interface SiteKeys {
+  readonly ban: string | undefined;
+  /** Set only if the client has a site-wide ban that covers no other client. */
+  readonly lift: string | undefined;
 }
 
-function useClientBans(client: SelectedClient, { account }: ClientUsage): ClientBans {
-  const dashboard = useDashboard();
-  const { state } = dashboard.store;
-  const { now, rules } = dashboard.model;
-
-  const networkBan = listNetworkBanned(state, now).find((entry) => isSameClient(entry, client))?.networkBan;
-  // The account of a client that was selected by its key includes the ban of its network.
-  const isAccountBanned = (account?.bannedUntil ?? 0) > now && account?.bannedUntil !== networkBan?.until;
-  const hasOwnBan = findActiveChange(dashboard, client, "block") !== undefined || isAccountBanned;
-
+function getSiteKeys(
+  { store: { state }, model }: Dashboard,
+  client: SelectedClient,
+  { bans }: ClientView,
+): SiteKeys {
   const period = listDenialPeriods(state, new Set([client.hash])).find((entry) =>
     isSameClient(entry, client),
   );
-  const addressBan = useAddressBan(period?.siteKeys?.[0]);
-  const siteBans = state.client?.siteBans ?? [
-    ...(addressBan ? [addressBan.key] : []),
-    ...(networkBan?.isSiteWide ? [networkBan.network] : []),
-  ];
-  const ownSiteBan = siteBans.find(isOneClient);
+  const ban = getSiteKey(client, period?.isAddress, model.rules.get(client.rule)) ?? period?.siteKeys?.[0];
+  const own = bans.find(({ scope, key = "" }) => scope === "site" && isOneClient(key))?.key;
 
-  const siteKey = getSiteKey(client, period?.isAddress, rules.get(client.rule)) ?? period?.siteKeys?.[0];
-  // Lift the ban under the name by which the Worker has found it, so that the Worker also finds what remains afterwards.
-  const isFoundBySiteKey = ownSiteBan && (state.client?.siteBans || isSiteKeyOf(client, ownSiteBan));
-  const liftKey = isFoundBySiteKey ? (siteKey ?? ownSiteBan) : ownSiteBan;
-
-  return {
-    hasOwnBan,
-    networkBan,
-    addressBanUntil: addressBan?.until,
-    siteBans,
-    ownSiteBan,
-    siteKey,
-    liftKey,
-  };
-}
-
-function getStatus({ row, account, used, limit }: ClientUsage, bans: ClientBans, now: number): ClientStatus {
-  if (bans.hasOwnBan || bans.networkBan || bans.siteBans.length > 0) {
-    return "banned";
-  }
-  return row ? "over" : getUsageStatus({ used, limit }, (account?.blockedUntil ?? 0) > now);
+  // Lift the ban under the name by which the Worker finds it, so that the Worker also finds what remains afterwards.
+  const isFoundBySiteKey = own && (hasReadableKey(client) || isSiteKeyOf(client, own));
+  return { ban, lift: isFoundBySiteKey ? (ban ?? own) : own };
 }
 
 export function ClientPanel({ selected }: { readonly selected: SelectedClient }): VNode {
   const dashboard = useDashboard();
-  const { state } = dashboard.store;
-  const { now, limited } = dashboard.model;
-  const [action, setAction] = useState<OperatorActionKind | undefined>(undefined);
+  const { store, model } = dashboard;
+  const { state } = store;
+  const [action, setAction] = useState<PanelAction | undefined>(undefined);
 
   const client = resolveClient(dashboard, selected);
   const usage = getClientUsage(dashboard, client);
-  const bans = useClientBans(client, usage);
-  const { row, override, baseLimit, used, limit } = usage;
+  const { row, account, baseLimit, view } = usage;
+  const siteKeys = getSiteKeys(dashboard, client, view);
 
-  const status = getStatus(usage, bans, now);
-  const isLoading = state.client === null && row === undefined && canQueryOwner(client);
-  const accounts = state.client?.accounts ?? [];
-  const sentence = describeClientStatus(state, limited, client, accounts, now, bans.addressBanUntil);
+  store.showStatuses([client]);
+
+  const isLoading = state.client === null && !view.isKnown && row === undefined && canQueryOwner(client);
+  const sentence = describeClientStatus(model, client);
+  // A shadowed or exempt client's ban has no effect, but can still be lifted.
+  const hasOwnBan = (findKnownStatus(state, client)?.status ?? view).bans.some(
+    ({ scope }) => scope === "client",
+  );
+  const isOffered = (kind: PanelAction): boolean =>
+    kind === "unban"
+      ? hasOwnBan || siteKeys.lift !== undefined
+      : kind !== "top-up" || !isConcurrencyLimit(usage.quota?.algorithm ?? "");
 
   return (
     <Panel
       title={<Key text={client.key} />}
       subtitle={
         <>
-          {!isLoading && <StatusPill status={status} />} Rule <b>{client.rule}</b>
+          {!isLoading && <StatusPill status={view.state} />} Rule <b>{client.rule}</b>
         </>
       }
     >
@@ -208,28 +140,32 @@ export function ClientPanel({ selected }: { readonly selected: SelectedClient })
           {isLoading ? "Loading…" : `${sentence.charAt(0).toUpperCase()}${sentence.slice(1)}.`}
         </p>
         <Meter
-          fraction={getUsedFraction({ used, limit }) ?? 0}
-          tone={status === "allowed" ? "accent" : STATUS_LABELS[status][1]}
+          fraction={getUsedFraction(view) ?? 0}
+          tone={view.state === "allowed" ? "accent" : STATUS_LABELS[view.state][1]}
         />
       </div>
-      <Callouts client={client} bans={bans} />
-      {override && <OverrideNote client={client} override={override} />}
+      {view.bans.map((ban) => (
+        <BanNote key={`${ban.scope} ${ban.key}`} ban={ban} />
+      ))}
+      <Callouts client={client} view={view} />
+      {account?.override && <OverrideNote client={client} override={account.override} />}
       {!canQueryOwner(client) ? (
         <p class="callout">
           Only a part of this key is known, because the client is below the threshold. Search for the whole
           key to act on it.
         </p>
       ) : (
-        state.mayChange && <ActionButtons bans={bans} action={action} setAction={setAction} />
+        state.mayChange && <ActionButtons isOffered={isOffered} action={action} setAction={setAction} />
       )}
-      {action && (
+      {action === "top-up" && <TopUpForm client={client} onClose={() => setAction(undefined)} />}
+      {action && action !== "top-up" && (
         <ClientForm
           key={action}
           kind={action}
           client={client}
           row={row}
           limit={baseLimit ?? 1}
-          siteKey={getActionSiteKey(action, bans)}
+          siteKey={action === "block" ? siteKeys.ban : action === "unban" ? siteKeys.lift : undefined}
           setKind={setAction}
         />
       )}
@@ -240,46 +176,58 @@ export function ClientPanel({ selected }: { readonly selected: SelectedClient })
   );
 }
 
-/** Returns the key of the site-wide ban that an action can set or lift. */
-function getActionSiteKey(action: OperatorActionKind, { siteKey, liftKey }: ClientBans): string | undefined {
-  if (action === "block") {
-    return siteKey;
+const REMOVAL_ADVICE = "To let the client in, remove that ban under Bans and overrides.";
+
+/** Explains a ban that is wider than the client's rule, and shows the reason of any ban. */
+function BanNote({ ban }: { readonly ban: ClientBan }): VNode | null {
+  const { store, model } = useDashboard();
+  const { now } = model;
+  const { scope, key = "", until } = ban;
+  // Only the stream's inspection has the reasons.
+  const inspected = store.state.client?.statuses.flatMap(({ bans }) => bans) ?? [];
+  const reason = [ban, ...inspected].find(
+    (one) => one.reason && one.key === ban.key && one.until === until,
+  )?.reason;
+
+  const texts = {
+    client: undefined,
+    network: `The client's network ${key} is banned ${formatUntil(until, now)}. ${REMOVAL_ADVICE}`,
+    site: isOneClient(key)
+      ? "The client is banned on the whole site."
+      : `The client's network ${key.replace("ip=", "")} is banned on the whole site. ${REMOVAL_ADVICE}`,
+  };
+  if (texts[scope] === undefined && reason === undefined) {
+    return null;
   }
-  return action === "unban" ? liftKey : undefined;
+
+  return (
+    <div class="callout">
+      <div>
+        {texts[scope] && <p id={`${scope}-ban`}>{texts[scope]}</p>}
+        {reason && <p class="ban-reason">Reason for the ban: {escapeUnsafe(reason)}</p>}
+      </div>
+    </div>
+  );
 }
 
-/** The notes on wider bans, on why the client is listed, and on problems with its counter. */
-function Callouts({ client, bans }: { readonly client: SelectedClient; readonly bans: ClientBans }): VNode {
+/** The notes on why the client is listed, and on problems with its counter. */
+function Callouts({ client, view }: { readonly client: SelectedClient; readonly view: ClientView }): VNode {
   const { store, model } = useDashboard();
   const { state } = store;
-  const { now } = model;
-  const { networkBan, siteBans, ownSiteBan } = bans;
 
   const line = model.current.lines.find(
     (entry) => entry.kind === "client" && isSameClient(entry.row, client),
   );
   const reason = line?.kind === "client" && line.why ? REASONS[line.why] : undefined;
+  const hasWiderBan = view.bans.some(({ scope }) => scope !== "client");
 
   return (
     <>
-      {siteBans.length > 0 && (
-        <p id="site-ban" class="callout">
-          {ownSiteBan === undefined
-            ? `The client's network ${siteBans[0]} is banned on the whole site. To let the client in, remove that ban under Bans and overrides.`
-            : "The client is banned on the whole site."}
-        </p>
-      )}
-      {networkBan && !networkBan.isSiteWide && (
-        <p id="network-ban" class="callout">
-          The client's network {networkBan.network} is banned {formatUntil(networkBan.until, now)}. To let the
-          client in, remove that ban under Bans and overrides.
-        </p>
-      )}
       {state.client?.isOutdated && (
         <div id="client-age" class="callout">
           <p>
-            This client keeps changing. Its counter was read {formatApproxDuration(now - state.client.at)}{" "}
-            ago.
+            This client keeps changing. Its details were read{" "}
+            {formatApproxDuration(model.now - state.client.at)} ago.
           </p>
           <button type="button" onClick={() => store.connect()}>
             Refresh
@@ -290,7 +238,7 @@ function Callouts({ client, bans }: { readonly client: SelectedClient; readonly 
       {state.client?.problem && (
         <p class="callout warning">The counter could not be read: {state.client.problem}</p>
       )}
-      {state.client?.warning && !networkBan && siteBans.length === 0 && (
+      {state.client?.warning && !hasWiderBan && (
         <p class="callout warning">Warning: {state.client.warning}.</p>
       )}
     </>
@@ -298,17 +246,16 @@ function Callouts({ client, bans }: { readonly client: SelectedClient; readonly 
 }
 
 interface ActionButtonsProps {
-  readonly bans: ClientBans;
   /** The action whose form is open. */
-  readonly action: OperatorActionKind | undefined;
-  setAction(action: OperatorActionKind | undefined): void;
+  readonly action: PanelAction | undefined;
+  isOffered(action: PanelAction): boolean;
+  setAction(action: PanelAction | undefined): void;
 }
 
-function ActionButtons({ bans, action, setAction }: ActionButtonsProps): VNode {
-  const hasBanToLift = bans.hasOwnBan || bans.ownSiteBan;
+function ActionButtons({ isOffered, action, setAction }: ActionButtonsProps): VNode {
   return (
     <div class="actions">
-      {ACTIONS.filter(([kind]) => kind !== "unban" || hasBanToLift).map(([kind, label]) => (
+      {ACTIONS.filter(([kind]) => isOffered(kind)).map(([kind, label]) => (
         <button
           key={kind}
           type="button"
@@ -324,7 +271,9 @@ function ActionButtons({ bans, action, setAction }: ActionButtonsProps): VNode {
 
 function UsageFacts({ usage }: { readonly usage: ClientUsage }): VNode {
   const { now } = useDashboard().model;
-  const { row, account, quota, baseLimit, limit, used } = usage;
+  const { row, account, quota, baseLimit } = usage;
+  const { used, limit } = usage.view;
+  const hasNoLimit = isUnlimited(baseLimit, quota);
   const pops = row?.pops.map(([pop, denied]) =>
     row.pops.length > 1 ? `${pop}\u00a0(${formatCount(denied)})` : pop,
   );
@@ -335,13 +284,13 @@ function UsageFacts({ usage }: { readonly usage: ClientUsage }): VNode {
       facts={[
         [
           "Usage",
-          used !== undefined && limit !== undefined && `${formatCount(used)} of ${formatCount(limit)}`,
+          used !== undefined &&
+            limit !== undefined &&
+            (hasNoLimit ? formatCount(used) : `${formatCount(used)} of ${formatCount(limit)}`),
         ],
         [
           "Limit",
-          isUnlimited(baseLimit, quota)
-            ? "No limit"
-            : quota && formatQuota({ ...quota, limit: baseLimit ?? quota.limit }),
+          hasNoLimit ? "No limit" : quota && formatQuota({ ...quota, limit: baseLimit ?? quota.limit }),
         ],
         ["Top-ups", account?.topUp && `+${formatCount(account.topUp)} in this period`],
         ["Credits", account && describeCredits(account, now)],
@@ -362,11 +311,15 @@ function OverrideNote({
   override,
 }: {
   readonly client: SelectedClient;
-  readonly override: ActiveManualChange;
+  readonly override: { readonly limit: number; readonly until: number };
 }): VNode {
   const { store, model } = useDashboard();
   const task = useTask();
   const hasNoLimit = isUnlimited(override.limit, model.rules.get(client.rule));
+  // The history lacks the overrides from code and from imports.
+  const change = model.activeChanges.find(
+    (one) => one.what === "override" && one.limit === override.limit && isSameClient(one, client),
+  );
   const remove = (): Promise<void> =>
     changeClient(store, [client], () => [{ kind: "override", limit: null }]);
 
@@ -374,8 +327,9 @@ function OverrideNote({
     <>
       <div id="override" class="callout warning">
         <p>
-          {hasNoLimit ? "No limit" : `Limit of ${formatCount(override.limit ?? 0)}`}{" "}
-          {formatUntil(override.until, model.now)}, set by {formatAuthor(override)}.
+          {hasNoLimit ? "No limit" : `Limit of ${formatCount(override.limit)}`}{" "}
+          {formatUntil(override.until, model.now)}
+          {change && `, set by ${formatAuthor(change)}`}.
         </p>
         {store.state.mayChange && (
           <button type="button" aria-label="Remove the override" onClick={() => task.run(remove)}>
@@ -423,7 +377,7 @@ function CounterDetails({ client }: { readonly client: SelectedClient }): VNode 
 
   const { lent, threshold } = getSettingFacts(rule, chosen, account);
   const owner = chosen?.claimed || account?.claimed ? (chosen?.claimedBy ?? account?.claimedBy) : undefined;
-  const blockedUntil = Math.max(chosen?.blockedUntil ?? 0, account?.blockedUntil ?? 0);
+  const blockedUntil = model.getView(client).until ?? 0;
   const events = (store.state.client?.story ?? []).slice(-EVENTS_MAX);
 
   return (

@@ -1,16 +1,11 @@
 /** The table of limited clients, and of the clients that are nearest to their limit. */
 import type { VNode } from "preact";
 import { useRef } from "preact/hooks";
+import { CLIENT_STATES, type ClientState, getUsedFraction } from "../../../../shared/client-status.ts";
 import { isForever } from "../../../../shared/forever.ts";
 import type { OutlierReason } from "../../logic/limited-summary.ts";
-import {
-  buildTableRows,
-  type ClientStatus,
-  getUsedFraction,
-  STATUSES,
-  type TableRow,
-  UNLIMITED_ROWS_MAX,
-} from "../clients/client-table.ts";
+import { isUnlimited } from "../admin.ts";
+import { buildTableRows, type TableRow, UNLIMITED_ROWS_MAX } from "../clients/client-table.ts";
 import { buildHeadline } from "../clients/headline.ts";
 import { keepStableOrder } from "../clients/stable-order.ts";
 import { formatCompact, formatCount, formatTimeLeft, pluralize } from "../format.ts";
@@ -36,12 +31,14 @@ const POINTER_IDLE_MS = 30_000;
 /** A row under a moving pointer stays for this long after its client has left the table. */
 const KEEP_ENDED_MS = 4_000;
 
-export const STATUS_LABELS: Readonly<Record<ClientStatus, readonly [label: string, tone: Tone]>> = {
+export const STATUS_LABELS: Readonly<Record<ClientState, readonly [label: string, tone: Tone]>> = {
   over: ["Over the limit", "danger"],
   banned: ["Banned", "severe"],
+  denied: ["On the deny list", "severe"],
   "at-limit": ["At the limit", "warning"],
   near: ["Near the limit", "warning"],
-  unblocked: ["Unblocked", "good"],
+  "not-enforced": ["Not enforced", "neutral"],
+  exempt: ["Exempt", "good"],
   allowed: ["Allowed", "neutral"],
 };
 
@@ -127,8 +124,9 @@ function Name({ row: { target, reason } }: { readonly row: TableRow }): VNode {
 }
 
 function Usage({ row }: { readonly row: TableRow }): VNode {
-  const { used = 0, limit, status } = row;
-  const fraction = getUsedFraction(row);
+  const { used = 0, status } = row;
+  const limit = isUnlimited(row.limit, useDashboard().model.rules.get(row.rule)) ? undefined : row.limit;
+  const fraction = getUsedFraction({ used, limit });
   const format = (value: number): string => (value < 10_000 ? formatCount(value) : formatCompact(value));
   return (
     <span class="usage">
@@ -156,7 +154,7 @@ const buildColumns = ({ model: { now } }: Dashboard): readonly Column<TableRow>[
   { name: "Rule", getSortValue: ({ rule }) => rule, render: ({ rule }) => rule },
   {
     name: "Status",
-    getSortValue: ({ status }) => -STATUSES.indexOf(status),
+    getSortValue: ({ status }) => -CLIENT_STATES.indexOf(status),
     render: (row) => <StatusPill {...row} />,
   },
   {
@@ -227,6 +225,9 @@ export function ClientTable({ rows }: { readonly rows: readonly TableRow[] }): V
   const onMove = (): void => {
     last.movedAt = performance.now();
   };
+  if (dashboard.store.past === undefined) {
+    dashboard.store.showStatuses(rows.flatMap(({ target }) => ("client" in target ? target.client : [])));
+  }
   const ids = new Set(rows.map(({ id }) => id));
   const keys = rows.flatMap(({ target }) => ("client" in target ? target.client.key : []));
   const isSelected = ({ target }: TableRow): boolean =>

@@ -1,8 +1,9 @@
 /** Finds a client by an IP address, a key's value, part of a displayed key, or a hash. */
 import type { VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
+import { type ClientStatus, isRejecting, pickStatus } from "../../../../shared/client-status.ts";
 import { formatKey } from "../../../../shared/keys/display.ts";
-import type { FoundClient, LiveClient } from "../../../../shared/protocol/dashboard-stream.ts";
+import type { FoundClient } from "../../../../shared/protocol/dashboard-stream.ts";
 import { isNetworkHash } from "../../../../shared/protocol/network-bans.ts";
 import { findClient } from "../admin.ts";
 import { describeClientStatus } from "../clients/client-status.ts";
@@ -13,18 +14,16 @@ import { CloseButton, handleSubmit, Icon, Key } from "./common.tsx";
 import { type Dashboard, useDashboard } from "./context.ts";
 
 const MATCHES_MAX = 12;
+const SEARCHING = "Searching…";
 
-interface Match {
-  readonly client: SelectedClient;
-  /** The client's state in one sentence. */
-  readonly status: string;
-}
-
+/** The result has clients instead of their statuses, because those change while it is shown. */
 interface SearchResult {
-  readonly message: string;
-  readonly matches?: readonly Match[];
+  /** Without `message`, the result is the status of `best`. */
+  readonly text: string;
+  readonly message?: string;
+  readonly matches?: readonly SelectedClient[];
   /** The match to open in the side panel. */
-  readonly best?: Match | undefined;
+  readonly best?: SelectedClient | undefined;
 }
 
 export interface Search {
@@ -35,31 +34,72 @@ export interface Search {
 
 export function useSearch(): Search {
   const dashboard = useDashboard();
+  const { store } = dashboard;
   const [result, setResult] = useState<SearchResult | undefined>(undefined);
   const latest = useRef(0);
-  useEffect(() => setResult(undefined), [dashboard.store.ui.view]);
-  const run = (text: string): void => {
+
+  const load = (text: string, onFound?: (found: SearchResult) => void): void => {
     latest.current += 1;
     const id = latest.current;
-    setResult(text === "" ? undefined : { message: "Searching…" });
     if (text === "") {
       return;
     }
     void search(dashboard, text).then((found) => {
-      if (id !== latest.current) {
-        return;
-      }
-      setResult(found);
-      if (found.best !== undefined) {
-        dashboard.store.openClient(found.best.client);
+      if (id === latest.current) {
+        setResult(found);
+        onFound?.(found);
       }
     });
   };
+
+  const run = (text: string): void => {
+    setResult(text === "" ? undefined : { text, message: SEARCHING });
+    load(text, ({ best }) => {
+      if (best !== undefined) {
+        store.openClient(best);
+      } else if (store.ui.panel !== undefined) {
+        // Otherwise the buttons of the previous client would seem to act on this one.
+        store.closePanel();
+      }
+    });
+  };
+
+  useEffect(() => setResult(undefined), [store.ui.view]);
+  // A result without clients, such as that of a network, has no status that the page could follow.
+  useEffect(() => {
+    if (result !== undefined && result.message !== SEARCHING && !result.best && !result.matches) {
+      load(result.text);
+    }
+  }, [store.state.changes.get("").manualAt]);
   return { result, run };
 }
 
-async function search({ store }: Dashboard, text: string): Promise<SearchResult> {
+/** Stores the statuses, and returns the found clients that can be opened. A network has no counter or timeline. */
+function addFound(
+  { store }: Dashboard,
+  found: readonly FoundClient[],
+  at: number,
+): readonly SelectedClient[] {
+  const { getReports } = store.buildModel();
+  return found
+    .filter(({ hash }) => !isNetworkHash(hash))
+    .map(({ rule, hash, key, statuses }) => {
+      // Rules that count by the same key are linked to each other.
+      const others = found.filter((other) => other.rule !== rule && other.key === key);
+      const client = { rule, hash, key, others: others.map((other) => [other.rule, other.hash] as const) };
+      store.searchedKeys.set(hash, key);
+      const status = pickStatus(statuses);
+      if (status !== undefined) {
+        store.statuses.add({ client, status, at, reported: getReports(client).busy?.used });
+      }
+      return client;
+    });
+}
+
+async function search(dashboard: Dashboard, text: string): Promise<SearchResult> {
+  const { store } = dashboard;
   const { state } = store;
+  const sentAt = store.now;
   let found: readonly FoundClient[] = [];
   let error: string | undefined;
   try {
@@ -67,38 +107,39 @@ async function search({ store }: Dashboard, text: string): Promise<SearchResult>
   } catch (thrown) {
     error = getErrorMessage(thrown);
   }
-  const { limited, snapshot, now } = store.buildModel();
+
+  const candidates = addFound(dashboard, found, sentAt);
+  const { limited, snapshot, now, rules, getView } = store.buildModel();
   const periods = listDenialPeriods(state);
-  const toMatch = (client: SelectedClient, accounts: LiveClient["accounts"] = []): Match => ({
-    client,
-    status: describeClientStatus(state, limited, client, accounts, now),
-  });
   const history = new Set([...periods, ...listManualChanges(state)].map(({ hash }) => hash));
-  // Every text is a possible key, so a client counts as found only if something is known about it.
-  const hasData = ({ hash, accounts }: FoundClient): boolean =>
-    accounts.some(({ count, blockedUntil, override }) => count > 0 || blockedUntil || override) ||
-    history.has(hash) ||
-    state.everywhere.isLimited(hash, now);
-  // A network has no counter or timeline to open.
-  const exact = found
-    .filter((client) => hasData(client) && !isNetworkHash(client.hash))
-    .map(({ rule, hash, key, accounts }) => {
-      // Rules that count by the same key are linked to each other.
-      const others = found.filter((other) => other.rule !== rule && other.key === key);
-      return toMatch({ rule, hash, key, others: others.map((other) => [other.rule, other.hash]) }, accounts);
-    });
-  // Prefer the rule that rejects the client.
-  const best = exact.find(({ status }) => !/^(?:allowed|not)\b/.test(status)) ?? exact[0];
+  // Every text is a possible key, so a client counts as found only if something is known about it under that rule.
+  const hasData = ({ hash }: SelectedClient): boolean => {
+    const { accounts = [], statuses = [] } = found.find((one) => one.hash === hash) ?? {};
+    const isNotable = ({ used, hasQuota, bans, list }: ClientStatus): boolean =>
+      used > 0 || !hasQuota || list !== undefined || bans.some(({ scope }) => scope !== "site");
+    const hasEntry = accounts.some(({ override, topUp, credits }) => override || topUp || credits);
+    return (
+      statuses.some(isNotable) || hasEntry || history.has(hash) || state.everywhere.isLimited(hash ?? "", now)
+    );
+  };
+
+  // Prefer the rule that rejects the client, and then one that the client has used.
+  const rank = (client: SelectedClient): number => {
+    const view = getView(client);
+    return 2 * Number(isRejecting(view.state)) + Number(Boolean(view.used));
+  };
+  const exact = candidates.filter(hasData);
+  const [best] = exact.toSorted((a, b) => rank(b) - rank(a));
   if (best !== undefined) {
-    return {
-      message: `${formatKey(text)}: ${best.status}.`,
-      best,
-      ...(exact.length > 1 && { matches: exact }),
-    };
+    return { text, best, ...(exact.length > 1 && { matches: exact }) };
   }
 
+  const banned = candidates.filter((client) => getView(client).state === "banned");
+  if (banned.length > 0) {
+    return { text, best: banned.find(({ rule }) => rules.get(rule)?.countsAddresses) ?? banned[0] };
+  }
   if (found.some(({ accounts }) => accounts[0]?.bannedUntil)) {
-    return { message: `${formatKey(text)}: banned. See Bans and overrides.` };
+    return { text, message: `${formatKey(text)}: banned. See Bans and overrides.` };
   }
 
   const needle = text.toLowerCase();
@@ -108,21 +149,17 @@ async function search({ store }: Dashboard, text: string): Promise<SearchResult>
       similar.set(`${client.rule} ${client.hash ?? client.key}`, client);
     }
   }
-  const matches = [...similar.values()].slice(0, MATCHES_MAX).map((client) => {
-    const isLimited = limited.some(({ hash }) => hash === client.hash);
-    return isLimited ? toMatch(client) : { client, status: "" };
-  });
+  const matches = [...similar.values()].slice(0, MATCHES_MAX);
   if (matches.length > 0) {
-    return {
-      message: `${pluralize(similar.size, "matching client")}:`,
-      matches,
-      best: similar.size === 1 ? matches[0] : undefined,
-    };
+    const message = `${pluralize(similar.size, "matching client")}:`;
+    return { text, message, matches, best: similar.size === 1 ? matches[0] : undefined };
   }
+
   if (error !== undefined) {
-    return { message: `The search failed: ${error}` };
+    return { text, message: `The search failed: ${error}` };
   }
   return {
+    text,
     message: found.every(({ accounts }) => accounts.length > 0)
       ? `${formatKey(text)}: no recent requests. Check the spelling, or enter the whole key.`
       : `${formatKey(text)}: its counter is unreachable. Try again in a moment.`,
@@ -153,20 +190,25 @@ export function SearchForm({ search: { run } }: { readonly search: Search }): VN
 }
 
 export function SearchResults({ search: { result, run } }: { readonly search: Search }): VNode {
-  const { store } = useDashboard();
+  const { store, model } = useDashboard();
+  const { best, matches = [] } = result ?? {};
+  store.showStatuses(best ? [best, ...matches] : matches);
+
   return (
-    <div id="search-results" role="status">
+    <div id="search-results" role="status" aria-live={best ? "off" : undefined}>
       {result && (
         <div class="callout">
           <div>
-            <p id="find-answer">{result.message}</p>
+            <p id="find-answer">
+              {result.message ?? (best && `${formatKey(result.text)}: ${describeClientStatus(model, best)}.`)}
+            </p>
             <ul>
-              {result.matches?.map(({ client, status }) => (
+              {matches.map((client) => (
                 <li key={`${client.rule} ${client.hash ?? client.key}`}>
                   <button type="button" class="link" onClick={() => store.openClient(client)}>
                     <Key text={client.key} /> under {client.rule}
                   </button>{" "}
-                  <span class="dim">{status}</span>
+                  <span class="dim">{describeClientStatus(model, client)}</span>
                 </li>
               ))}
             </ul>

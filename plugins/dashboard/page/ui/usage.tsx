@@ -29,6 +29,7 @@ import {
 } from "./common.tsx";
 import { useDashboard, useTask } from "./context.ts";
 import { DataAge, useViewLoader } from "./data-age.tsx";
+import { NoCustomer, type UsageQuery, useCustomerLookup } from "./customer-lookup.tsx";
 
 const ROWS_MAX = 100;
 const MONTHS = 12;
@@ -117,7 +118,7 @@ function MonthUsage({
           />
         </div>
       </div>
-      <Report key={route} loader={loader} from={from} />
+      <Report key={route} loader={loader} rule={rule} from={from} to={to} />
     </>
   );
 }
@@ -144,10 +145,12 @@ function ExportButton({ route, fileName }: { readonly route: string; readonly fi
 
 interface ReportProps {
   readonly loader: ViewLoader<UsageSummary>;
+  readonly rule: string;
   readonly from: number;
+  readonly to: number;
 }
 
-function Report({ loader: { data: summary, error }, from }: ReportProps): VNode {
+function Report({ loader: { data: summary, error }, rule, from, to }: ReportProps): VNode {
   const problem = error && `Reason: ${error}. The dashboard keeps trying.`;
   if (summary === undefined || summary.clients.length === 0) {
     return (
@@ -207,15 +210,17 @@ function Report({ loader: { data: summary, error }, from }: ReportProps): VNode 
           formatTitle={({ at }) => dayFormat.format(at)}
         />
       </Card>
-      <CustomerTable clients={clients} total={allowed} />
+      <CustomerTable query={{ rule, from, to }} clients={clients} total={allowed} />
     </>
   );
 }
 
 function CustomerTable({
+  query,
   clients,
   total,
 }: {
+  readonly query: UsageQuery;
   readonly clients: readonly ClientUsage[];
   readonly total: number;
 }): VNode {
@@ -252,7 +257,8 @@ function CustomerTable({
     },
   ];
   const needle = filter.trim().toLowerCase();
-  const matches = clients.filter(({ key }) => key.toLowerCase().includes(needle));
+  const found = useCustomerLookup(query, filter.trim());
+  const matches = clients.filter(({ key }) => key.toLowerCase().includes(needle) || found.keys.includes(key));
   return (
     <Card
       title="Usage by customer"
@@ -267,7 +273,7 @@ function CustomerTable({
       }
     >
       {matches.length === 0 ? (
-        <Empty title="No customer matches">Clear the filter to see all customers.</Empty>
+        <NoCustomer filter={needle} lookup={found} />
       ) : (
         <Table
           id="usage"

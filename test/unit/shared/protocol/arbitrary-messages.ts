@@ -121,6 +121,7 @@ export const announcement = fc.record(
     claimedMs: length,
     recall: fc.array(text, { maxLength: 4 }),
     tell: fc.boolean(),
+    isSurvey: fc.boolean(),
     sources: count,
     released: fc.boolean(),
     found: fc.boolean(),

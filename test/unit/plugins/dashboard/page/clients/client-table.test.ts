@@ -78,7 +78,7 @@ describe("clients that are not limited", () => {
   it.each([
     [{ what: "block", forever: true }, ["banned", 10, 10]],
     [{ what: "override", limit: 50, seconds: 60 }, ["allowed", 10, 50]],
-    [{ what: "unblock" }, ["unblocked", undefined, 10]],
+    [{ what: "unblock" }, ["allowed", undefined, 10]],
   ] as const)("show the action %j before a hub reports it", (change, expected) => {
     expect(listRows([["small", 10]], change)).toEqual([expected]);
   });

@@ -29,6 +29,15 @@ describe("the forecast for an unblock", () => {
     expect(forecast?.sufficientLimit).toBe(200);
   });
 
+  it("is unknown after a burst under a monthly quota, and is the average after a day", () => {
+    const describeMonthly = (since: number, denied: number): string => {
+      const row = createRow({ since, last: NOW, denied, pops: { LHR: denied }, perSecond: 2 });
+      return describeDemand({ ...row, quota: row.quota && { ...row.quota, windowMs: 30 * 86_400_000 } }, NOW);
+    };
+    expect(describeMonthly(NOW - 500, 13)).toBe("");
+    expect(describeMonthly(NOW - 86_400_000, 100)).toBe("about 3,100 per 30d");
+  });
+
   it("is unknown if the client sends no requests", () => {
     expect(describeDemand(createRow({ perSecond: 0, since: NOW - 9_000 }), NOW)).toBe("");
   });

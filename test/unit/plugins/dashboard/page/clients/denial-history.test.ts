@@ -10,6 +10,7 @@ import {
   mergeHistory,
 } from "../../../../../../plugins/dashboard/page/clients/denial-history.ts";
 import { getCurrentOverview } from "../../../../../../plugins/dashboard/page/clients/limited-overview.ts";
+import { buildModel } from "../../../../../../plugins/dashboard/page/model.ts";
 import { buildOverview } from "../../../../../../plugins/dashboard/page/snapshot.ts";
 import { createState, type State } from "../../../../../../plugins/dashboard/page/stream/state.ts";
 import { applyMessage } from "../../../../../../plugins/dashboard/page/stream/state-updates.ts";
@@ -88,6 +89,8 @@ function createStateWith(...messages: readonly LimitedClients[]): State {
 const listShown = (state: State, now = T0 + 12_000) =>
   listLimitedNow(state, now).map(({ key, denied, pops }) => [key, denied, pops.map(([pop]) => pop).join()]);
 
+const NO_SELECTION = { client: undefined, ruleFilter: undefined, past: undefined };
+
 describe("an automatic ban", () => {
   const NOW = T0 + 12_000;
   function announce(state: State, hashes: readonly string[], bannedUntil?: number): void {
@@ -119,7 +122,7 @@ describe("an automatic ban", () => {
     announce(state, [HASH], bannedUntil);
     expect(listRows(state)).toMatchObject([{ status }]);
     const client = { rule: "login", hash: HASH, key: HASH, others: [] };
-    const sentence = describeClientStatus(state, listLimitedNow(state, NOW), client, [], NOW);
+    const sentence = describeClientStatus(buildModel(state, NO_SELECTION, NOW), client);
     expect(sentence.includes("banned")).toBe(status === "banned");
   });
 
@@ -229,25 +232,19 @@ it("a manually banned client is listed without any request, until the ban ends o
 
 describe("the description of a client's status", () => {
   const client = { rule: "login", key: "ip=203.0.113.9", hash: HASH };
-  const account = {
-    rule: "login",
-    key: "k",
-    epoch: 1,
-    window: 1,
-    count: 12,
-    limit: 300,
-    resetAt: T0,
-    claimed: true,
-  };
-  const accounts = [
-    { ...account, claimedBy: "LHR", sources: 1, blockedUntil: null, override: null },
-  ] as never;
 
-  it("has its usage if it is allowed, and its rejections and retry time if it is not", () => {
-    const state = createStateWith(createLimitedMessage("weur", [createPeriod({})]));
-    expect(describeClientStatus(state, [], client, accounts, T0)).toBe("allowed, 12 of 300 this minute");
-    const rows = listLimitedNow(state, T0 + 12_000).map((row) => ({ ...row, until: T0 + 50_000 }));
-    expect(describeClientStatus(state, rows, client, [], T0 + 12_000)).toMatch(
+  it("has its usage if it is allowed", () => {
+    const state = createStateWith();
+    const facts = { used: 12, limit: 300, hasQuota: true, bans: [], isEnforced: true, isExact: true };
+    state.statuses.set(`login ${HASH}`, { client, status: { state: "allowed", ...facts }, at: T0 });
+    expect(describeClientStatus(buildModel(state, NO_SELECTION, T0), client)).toBe(
+      "allowed, 12 of 300 this minute",
+    );
+  });
+
+  it("has its rejections and its retry time if it is not", () => {
+    const state = createStateWith(createLimitedMessage("weur", [createPeriod({ retryAt: T0 + 50_000 })]));
+    expect(describeClientStatus(buildModel(state, NO_SELECTION, T0 + 12_000), client)).toMatch(
       /^rejected by login 10 times since \d\d:\d\d; can retry in 38 s$/,
     );
   });

@@ -7,10 +7,9 @@ import { isNetworkHash } from "../../../shared/protocol/network-bans.ts";
 import { parseNetwork } from "../../../shared/rules/lists/network.ts";
 import type { FoundBan } from "../../../shared/rules/lists/network-table.ts";
 import { isHashedSiteVersion, WHOLE_SITE } from "../../../shared/rules/lists/site-bans.ts";
-import { READ_STATE } from "../../../worker/engine/owners/command.ts";
 import type { RuleHandle } from "../../../worker/engine/rule-handle.ts";
 import { listRuleCalls } from "../../../worker/operations/bans/site-commands.ts";
-import { type Scope, sendToOwner } from "../../../worker/operations/call.ts";
+import type { Scope } from "../../../worker/operations/call.ts";
 import {
   type ClientCall,
   type ClientOutcome,
@@ -20,49 +19,50 @@ import {
 import { Counter, lookUp } from "../../../worker/operations/counter.ts";
 import type { Claim } from "../../../worker/remote/results.ts";
 import type { HubsApi } from "../hubs-api.ts";
+import { buildStatus, fetchReading, type Reading } from "./status-reader.ts";
 
-/** Bounds the calls of one list. A further client is shown with its last rejection. */
+/** Bounds the calls of one list. A further client is shown as the hubs know it. */
 const OWNER_READS_MAX = 100;
 
 /**
- * Hubs do not retain the announcement of every ban. An imported ban has none, and an idle hub loses that of an automatic ban.
- * Asks the owners of the clients that may have such a ban, and returns the ends by hash.
+ * The hubs' announcements can be outdated or missing: no owner announces a rule change, and an imported ban has no
+ * announcement. Asks the owners, and returns their readings by hash.
  */
-async function fetchOwnersBans(
+async function fetchReadings(
   scope: Scope,
   views: readonly ClaimView[],
   byVersion: ReadonlyMap<string, RuleHandle>,
-): Promise<ReadonlyMap<string, number>> {
-  const listed: Counter[] = [];
-  const rejected: Counter[] = [];
-  for (const { key, ruleVersion, penaltyUntil, rejectedAt } of views) {
-    const handle = byVersion.get(ruleVersion);
-    if (handle === undefined || penaltyUntil) {
-      continue;
-    }
-    const counter = new Counter(handle, { key, byHash: true });
-    const bansAutomatically = (handle.rule.blockFor ?? handle.change?.blockForMs) !== undefined;
-    if (handle.limiter.clients.listed.has(key)) {
-      listed.push(counter);
-    } else if (bansAutomatically && rejectedAt !== undefined) {
-      rejected.push(counter);
-    }
-  }
-  const read = async (counter: Counter): Promise<[string, number]> => {
-    const account = await sendToOwner(scope, counter, READ_STATE).catch(() => undefined);
-    return [counter.hash, account?.bannedUntil ?? 0];
-  };
-  return new Map(await Promise.all([...listed, ...rejected].slice(0, OWNER_READS_MAX).map(read)));
+): Promise<ReadonlyMap<string, Reading | undefined>> {
+  const counters = views.flatMap((view) => {
+    const handle = byVersion.get(view.ruleVersion);
+    return handle === undefined ? [] : { view, counter: toCounter(handle, view) };
+  });
+  // The hubs know least about a listed or a rejected client.
+  const rank = ({ view, counter }: (typeof counters)[number]): number =>
+    view.penaltyUntil
+      ? 1
+      : 2 * Number(counter.handle.limiter.clients.listed.has(view.key)) +
+        Number(view.rejectedAt !== undefined);
+
+  const chosen = counters.toSorted((a, b) => rank(b) - rank(a)).slice(0, OWNER_READS_MAX);
+  const read = async ({ counter }: (typeof counters)[number]) =>
+    [counter.hash, await fetchReading(scope, counter, {}).catch(() => undefined)] as const;
+  return new Map(await Promise.all(chosen.map(read)));
+}
+
+/** Prefers the readable key, by which the rule's lists and the banned networks can be checked. */
+function toCounter(handle: RuleHandle, { key, label }: ClaimView): Counter {
+  const readable = label === undefined ? undefined : lookUp(handle, label);
+  return readable?.hash === key ? readable : new Counter(handle, { key, byHash: true });
 }
 
 async function findBans(
   { background }: Scope,
   handle: RuleHandle,
-  { key, label, networkBan }: ClaimView,
+  view: ClaimView,
 ): Promise<readonly FoundBan[]> {
-  const readable = label === undefined ? undefined : lookUp(handle, label);
-  const counter = readable?.hash === key ? readable : new Counter(handle, { key, byHash: true });
-  const bans = await counter.findNetworkBans(background);
+  const { networkBan } = view;
+  const bans = await toCounter(handle, view).findNetworkBans(background);
   const applies = networkBan?.isSiteWide ? handle.limiter.siteBans.isEnforced : handle.isEnforced;
   return networkBan && applies && !bans.some(({ network }) => network === networkBan.network)
     ? [...bans, networkBan]
@@ -85,7 +85,7 @@ export async function listClaims(
   const views = await hubs.fetchClaims(handles.map(({ rule }) => rule));
   const limiters = new Set(views.map(({ ruleVersion }) => byVersion.get(ruleVersion)?.limiter));
   await Promise.all(Array.from(limiters, (limiter) => limiter?.catchUp(scope.background)));
-  const ownersBans = await fetchOwnersBans(scope, views, byVersion);
+  const readings = await fetchReadings(scope, views, byVersion);
   const claims: Claim[] = [];
   for (const view of views) {
     const handle = byVersion.get(view.ruleVersion);
@@ -94,17 +94,17 @@ export async function listClaims(
     }
     const { name, plan } = handle.rule;
     const bans = await findBans(scope, handle, view);
-    const bannedUntil = Math.max(
-      view.penaltyUntil ?? ownersBans.get(view.key) ?? 0,
-      ...bans.map(({ until }) => until),
-    );
+    const reading = readings.get(view.key);
+    const own = reading?.own ?? { bannedUntil: view.penaltyUntil, blockedUntil: view.fullUntil };
+    const bannedUntil = Math.max(own.bannedUntil ?? 0, ...bans.map(({ until }) => until));
     claims.push({
       rule: name,
       ...(plan?.name !== undefined && { plan: plan.name }),
       key: view.label ?? view.key,
       claimedUntil: view.claimedUntil ?? null,
-      blockedUntil: Math.max(view.fullUntil ?? 0, bannedUntil) || null,
+      blockedUntil: Math.max(own.blockedUntil ?? 0, bannedUntil) || null,
       bannedUntil: bannedUntil || null,
+      ...(reading && { state: buildStatus({ ...reading, bans }).state }),
       ...(view.rejectedAt !== undefined && { rejectedAt: view.rejectedAt }),
     });
   }
@@ -133,9 +133,10 @@ export async function addHiddenBans(
   if (handle === undefined || bans.length === 0) {
     return outcome;
   }
-  const counters = outcome.counters.map(({ account, hash }) =>
-    describeAccount(handle.rule, account, hash, undefined, bans),
-  );
+  const counters = outcome.counters.map(({ own, hash, counter }) => ({
+    ...describeAccount(handle.rule, own, hash, undefined, bans),
+    counter,
+  }));
   return { ...outcome, ...counters[0], counters, warning: describeBans("client", bans, { kind: "peek" }) };
 }
 
