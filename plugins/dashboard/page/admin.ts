@@ -10,7 +10,7 @@ import type {
   LiveRule,
 } from "../../../shared/protocol/dashboard-stream.ts";
 import type { BanHints, StatusRequest, StatusResult } from "../../../shared/protocol/status-query.ts";
-import { LIMIT_MAX, LIMIT_TIMES_WINDOW_MAX } from "../../../shared/rules/parsing/rule-schema.ts";
+import { LIMIT_MAX, LIMIT_TIMES_WINDOW_MAX } from "../../../shared/rules/bounds/limit-max.ts";
 import { reviveUnlimited } from "../../../shared/unlimited.ts";
 import type { SelectedClient } from "./clients/selected-client.ts";
 

@@ -13,6 +13,7 @@ import { parseKeyPart } from "../../request/key-parts.ts";
 import { isTable } from "../../table.ts";
 import { type DurationMs, durationMs, parseDuration, UNIT_MS } from "../../time.ts";
 import { decodeLimit } from "../../unlimited.ts";
+import { LIMIT_MAX, LIMIT_TIMES_WINDOW_MAX } from "../bounds/limit-max.ts";
 import { parseIpRange } from "../lists/ip-ranges.ts";
 import { findPatternError } from "../matching/path-pattern.ts";
 import { isPattern, parseValuePattern } from "../matching/value-pattern.ts";
@@ -34,13 +35,7 @@ export const RULE_NAME_MAX = 64;
 export const WINDOW_MIN: DurationMs = durationMs(1_000);
 /** A leap year. A client's row is kept for up to three windows. */
 export const WINDOW_MAX: DurationMs = durationMs(366 * 86_400_000);
-/** Counters are exact below 2^53, which is 900 times this. A client's debt can reach 100 times its limit. */
-export const LIMIT_MAX = 10_000_000_000_000;
-/**
- * For a token bucket, owners compute `2 × limit × window` and `(limit + burst) × window` (in ms) with integers,
- * which are exact below 2^53. The rest is headroom.
- */
-export const LIMIT_TIMES_WINDOW_MAX = 2 ** 51;
+export { LIMIT_MAX, LIMIT_TIMES_WINDOW_MAX };
 /** The longest time that an empty token bucket may take to refill. Its row is stored that long. */
 export const REFILL_MAX: DurationMs = durationMs(90 * 86_400_000);
 /** A shorter ban would end before its announcement has reached all isolates. */

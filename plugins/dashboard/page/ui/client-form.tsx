@@ -2,7 +2,7 @@
 
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { LIMIT_MAX } from "../../../../shared/rules/parsing/rule-schema.ts";
+import { LIMIT_MAX } from "../../../../shared/rules/bounds/limit-max.ts";
 import { type ActionDuration, getMaxLimit, type OperatorAction, type OperatorActionKind } from "../admin.ts";
 import { changeClient } from "../bans/actions.ts";
 import { toSiteClient } from "../bans/site-ban.ts";

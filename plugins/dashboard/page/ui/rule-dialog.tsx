@@ -3,7 +3,7 @@ import type { VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { formatKey } from "../../../../shared/keys/display.ts";
 import type { AttributedRuleChange, LiveRule } from "../../../../shared/protocol/dashboard-stream.ts";
-import { LIMIT_MAX } from "../../../../shared/rules/parsing/rule-schema.ts";
+import { LIMIT_MAX } from "../../../../shared/rules/bounds/limit-max.ts";
 import { formatDuration } from "../../../../shared/time.ts";
 import { changeRule, type UnconfirmedRuleChange } from "../admin.ts";
 import { formatCount, pluralize } from "../format.ts";

@@ -1,7 +1,7 @@
 /** The form that gives one client more quota. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { LIMIT_MAX } from "../../../../shared/rules/parsing/rule-schema.ts";
+import { LIMIT_MAX } from "../../../../shared/rules/bounds/limit-max.ts";
 import { topUpClient } from "../bans/actions.ts";
 import type { SelectedClient } from "../clients/selected-client.ts";
 import { Select } from "./common.tsx";
