@@ -2,7 +2,12 @@
  * An open dashboard in virtual time. It has the page's real state and loaders, and calls them as
  * `plugins/dashboard/page/store.ts` and the views do, so it sends the same requests as a browser.
  */
+
+import type { LoadedList } from "../../plugins/dashboard/page/bans/ban-list.ts";
 import { createListSource } from "../../plugins/dashboard/page/bans/ban-list.ts";
+import { buildTableRows } from "../../plugins/dashboard/page/clients/client-table.ts";
+import { StatusLoader } from "../../plugins/dashboard/page/clients/status-loader.ts";
+import { buildModel } from "../../plugins/dashboard/page/model.ts";
 import { EventStreamReader } from "../../plugins/dashboard/page/stream/event-stream.ts";
 import { createState, type State } from "../../plugins/dashboard/page/stream/state.ts";
 import { applyMessage } from "../../plugins/dashboard/page/stream/state-updates.ts";
@@ -15,6 +20,8 @@ import { floorTime, HOUR_MS } from "../../plugins/dashboard/page/traffic/traffic
 import { createUsageSource, getMonth } from "../../plugins/dashboard/page/traffic/usage-report.ts";
 import { ViewLoader, type ViewSource } from "../../plugins/dashboard/page/view-loader.ts";
 import type { LiveMessage } from "../../shared/protocol/dashboard-stream.ts";
+import { isNetworkHash } from "../../shared/protocol/network-bans.ts";
+import type { StatusResult } from "../../shared/protocol/status-query.ts";
 
 /** `past` is the overview with a selected bar of its chart, and `panel` is the side panel of a client. */
 export const OPEN_VIEWS = ["overview", "past", "clients", "rules", "bans", "usage", "panel"] as const;
@@ -22,6 +29,9 @@ export type OpenView = (typeof OPEN_VIEWS)[number];
 
 /** The client in the panel. */
 export const SELECTED_CLIENT = { rule: "main", key: "10.255.255.255" };
+
+/** The Bans view shows this many rows of each list. */
+const LIST_ROWS_SHOWN = 100;
 
 /** Sends an authorized request to a route of the HTTP API, such as `live`. With a body, it is a `POST`. */
 type CallApi = (route: string, body?: object) => Promise<Response>;
@@ -34,6 +44,8 @@ export class VirtualDashboard {
   /** The loaders of the open view. */
   readonly loaders: readonly ViewLoader<unknown>[];
   readonly #history: HistoryLoader;
+  readonly #statuses: StatusLoader;
+  readonly #now: () => number;
   readonly #get: CallApi;
   readonly #view: OpenView;
   readonly #openedAt: number;
@@ -51,6 +63,11 @@ export class VirtualDashboard {
     };
     this.#history = new HistoryLoader(options);
     this.ruleTraffic = new RuleTraffic(options);
+    this.#now = now;
+    this.#statuses = new StatusLoader({
+      ...options,
+      query: async (request) => (await (await get("status", request)).json()) as StatusResult,
+    });
     this.loaders = this.#listSources().map((source) => new ViewLoader(source, now, options.onUpdate));
   }
 
@@ -83,6 +100,27 @@ export class VirtualDashboard {
     if (this.#view === "past") {
       this.#history.getCellsAt({ at: floorTime(this.#openedAt, HOUR_MS) - HOUR_MS, lengthMs: HOUR_MS });
     }
+    this.#refreshStatuses();
+  }
+
+  #refreshStatuses(): void {
+    const model = buildModel(
+      this.state,
+      { client: undefined, ruleFilter: undefined, past: undefined },
+      this.#now(),
+    );
+    const table =
+      this.#view === "clients" || this.#view === "panel"
+        ? buildTableRows(this.state, model.shown.lines, model.snapshot)
+        : [];
+    const lists = this.#view === "bans" ? this.loaders.map(({ data }) => data as LoadedList | undefined) : [];
+    const entries = lists.flatMap((list) => list?.rows.slice(0, LIST_ROWS_SHOWN) ?? []);
+
+    const clients = [...table, ...entries].flatMap(({ target }) => ("client" in target ? target.client : []));
+    this.#statuses.refresh(
+      model,
+      clients.filter(({ hash }) => !isNetworkHash(hash ?? "")),
+    );
   }
 
   /** Reads one stream until it ends or fails. */

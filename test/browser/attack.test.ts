@@ -257,7 +257,7 @@ function defineAttackTests(display: keyof typeof BOTS): void {
 
     await goTo(page, "Bans and overrides");
     const row = page.locator("#overrides tbody tr");
-    await waitForText(row, /api40,000 per hourAnna\d\d:\d\d\d\d:\d\dRemove$/);
+    await waitForText(row, /apiAllowed40,000 per hourAnna\d\d:\d\d\d\d:\d\dRemove$/);
     await row.getByRole("button", { name: /^Remove/ }).click();
     await row.getByRole("button", { name: /^Confirm/ }).click();
     await page.getByText("No overrides").waitFor();

@@ -395,7 +395,7 @@ describeInBrowser("bans and overrides", CONCURRENT, () => {
     await page.goto(`${cluster.url}/#view=bans`);
     await page.reload();
     const row = page.locator("#bans tbody tr");
-    await waitForText(row, new RegExp(`^ip=${SCRAPER}apiDana.*NeverRemove$`));
+    await waitForText(row, new RegExp(`^ip=${SCRAPER}apiBannedDana.*NeverRemove$`));
     expect(await findAxeViolations(page)).toEqual([]);
     await test.expect.poll(() => send(cluster, ["TYO"], "/", SCRAPER), { timeout: 60_000 }).toEqual([429]);
     await row.getByRole("button", { name: /^Remove/ }).click();

@@ -11,16 +11,21 @@ import { fetchStoredPage, selectEntries } from "../../../worker/operations/comma
 import type { Counter } from "../../../worker/operations/counter.ts";
 
 async function fetchOwnStamp(
-  { env, rules }: Scope,
+  { env, rules, background }: Scope,
   { handle, rule, hash }: Counter,
 ): Promise<Stamp | undefined> {
   // A page starts after its cursor.
   const previous = (BigInt(`0x${hash}`) - 1n).toString(16).padStart(hash.length, "0");
-  const source = { env, rules, region: handle.limiter.location.region, ...selectEntries(rules) };
-  const { entries } = await fetchStoredPage(source, "blocks", {
-    cursor: `${rule.version}.${previous}`,
-    limit: 1,
-  });
+  const source = { env, rules, background, region: handle.limiter.location.region, ...selectEntries(rules) };
+  const { entries } = await fetchStoredPage(
+    source,
+    "blocks",
+    {
+      cursor: `${rule.version}.${previous}`,
+      limit: 1,
+    },
+    "active",
+  );
   return entries.find(({ key }) => key === hash)?.stamp;
 }
 

@@ -67,7 +67,9 @@ export class ClientViews {
 
   get(client: SelectedClient, reports: Reports): ClientView {
     const { rejected, busy } = reports;
-    const found = findKnownStatus(this.#state, client);
+    const read = findKnownStatus(this.#state, client);
+    // The operator's own action shows at once, although the next read takes a moment.
+    const found = read && read.at >= (this.#latest.get(getClientId(client))?.at ?? 0) ? read : undefined;
     // A rejection after the read may have another cause, such as a new ban.
     const isOvertaken =
       found?.status.hasQuota === true && found.status.bans.length === 0 && (rejected?.last ?? 0) > found.at;
@@ -106,10 +108,13 @@ export class ClientViews {
     return isReset || this.#state.everywhere.findRelief(client.hash, 0, this.#now) === "quota";
   }
 
+  /** Only the owner knows whether an override is high enough. */
   #isReleased(row: LimitedRow): boolean {
-    return row.networkBan
-      ? row.until === 0
-      : hasUnblocked(this.#latest.get(getClientId(row)), row.last, row.until);
+    const change = this.#latest.get(getClientId(row));
+    if (row.networkBan) {
+      return row.until === 0;
+    }
+    return change?.what !== "override" && hasUnblocked(change, row.last, row.until);
   }
 
   /** Adds the requests that the owner had not counted at the time of the read. */

@@ -14,7 +14,7 @@ const STEADY_MS = 30_000;
 const RECENT_MS = 60_000;
 
 /** The demand is estimated for at most this many times as long as it was observed. A burst says nothing about a month. */
-const EXTRAPOLATION_MAX = 60;
+const EXTRAPOLATION_MAX = 360;
 const OBSERVED_MIN_MS = 1_000;
 /** Hubs measure the current rate over this time. */
 const RATE_MS = 5_000;

@@ -4,17 +4,12 @@ import { useEffect, useState } from "preact/hooks";
 import { fetchUsageKeys } from "../admin.ts";
 import { getErrorMessage } from "../format.ts";
 import { HASH } from "../snapshot.ts";
+import type { UsageQuery } from "../traffic/usage-report.ts";
 import { Empty } from "./common.tsx";
 import { useDashboard } from "./context.ts";
 
 /** The lookup starts once the operator has stopped typing for this long. */
 const TYPING_PAUSE_MS = 400;
-
-export interface UsageQuery {
-  readonly rule: string;
-  readonly from: number;
-  readonly to: number;
-}
 
 interface Lookup {
   /** The customer's keys in the report. */

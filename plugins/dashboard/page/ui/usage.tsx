@@ -28,8 +28,8 @@ import {
   useSorting,
 } from "./common.tsx";
 import { useDashboard, useTask } from "./context.ts";
+import { NoCustomer, useCustomerLookup } from "./customer-lookup.tsx";
 import { DataAge, useViewLoader } from "./data-age.tsx";
-import { NoCustomer, type UsageQuery, useCustomerLookup } from "./customer-lookup.tsx";
 
 const ROWS_MAX = 100;
 const MONTHS = 12;
@@ -118,7 +118,7 @@ function MonthUsage({
           />
         </div>
       </div>
-      <Report key={route} loader={loader} rule={rule} from={from} to={to} />
+      <Report key={route} loader={loader} query={query} />
     </>
   );
 }
@@ -145,12 +145,11 @@ function ExportButton({ route, fileName }: { readonly route: string; readonly fi
 
 interface ReportProps {
   readonly loader: ViewLoader<UsageSummary>;
-  readonly rule: string;
-  readonly from: number;
-  readonly to: number;
+  readonly query: UsageQuery;
 }
 
-function Report({ loader: { data: summary, error }, rule, from, to }: ReportProps): VNode {
+function Report({ loader: { data: summary, error }, query }: ReportProps): VNode {
+  const { from } = query;
   const problem = error && `Reason: ${error}. The dashboard keeps trying.`;
   if (summary === undefined || summary.clients.length === 0) {
     return (
@@ -210,7 +209,7 @@ function Report({ loader: { data: summary, error }, rule, from, to }: ReportProp
           formatTitle={({ at }) => dayFormat.format(at)}
         />
       </Card>
-      <CustomerTable query={{ rule, from, to }} clients={clients} total={allowed} />
+      <CustomerTable query={query} clients={clients} total={allowed} />
     </>
   );
 }
