@@ -95,7 +95,7 @@ describe("an override", () => {
     [0, "1m", "1h", 0],
     [9_999_999_999_999, "1m", "1h", 10_000_000_000_000],
     [10_000_000_000_000, "1h", "1m", 10_000_000_000_000],
-    ["unlimited", "1h", "1m", "unlimited"],
+    ["unlimited", "1h", "1m", Number.POSITIVE_INFINITY],
   ] as const)("of %s per %s keeps its rate under %s", async (limit, from, to, expected) => {
     const { code, edit } = await start({ ...minute, window: from });
     await code("override", "api", "ann", limit, "forever");
@@ -363,13 +363,23 @@ it("a ban reaches the counters of plans and of other windows", async () => {
 });
 
 describe("in an outage", () => {
-  it("a new isolate without its hub still finds a ban", async () => {
-    const { site, code, edit, isAllowed } = await start(minute);
-    await code("block", "api", "ann", "forever");
-    await edit({ ...minute, window: "1h" });
-    site.network.cut({ to: "weur" });
-    expect([await isAllowed("ann"), await isAllowed("bob")]).toEqual([false, true]);
-  });
+  it.each(["closed", "local"] as const)(
+    'a new isolate without its hub finds a ban under "%s"',
+    async (on_failure) => {
+      const { site, code, edit, keep } = await start({ ...minute, on_failure });
+      await code("block", "api", "ann", "forever");
+      await edit({ ...minute, on_failure, window: "1h" });
+      site.network.cut({ to: "weur" });
+
+      const { countAllowed } = keep();
+      // Only under "closed" does its first request wait for another hub.
+      if (on_failure === "local") {
+        await countAllowed("api", "eve", 1);
+        await site.advance(SECOND);
+      }
+      expect([await countAllowed("api", "ann", 1), await countAllowed("api", "bob", 1)]).toEqual([0, 1]);
+    },
+  );
 
   it.each([
     ["closed", false],

@@ -222,19 +222,19 @@ it.each(["198.50.0.0/15", "2001:db8::/31", "0.0.0.0/0"])("asks before it bans %s
   expect(await listNetworks()).toEqual([]);
 });
 
-it("survives a new KEY_SECRET, and moves to a reset rule by export, import and prune", async () => {
+it("survives a new KEY_SECRET, and a change of the rule's key", async () => {
   await run("block site 198.0.0.0/8 --for forever --force");
   await site.redeploy({ env: { KEY_SECRET: "another secret of the same deployment" } });
   await startIsolates();
   expect(await visit(MEMBER)).toEqual(REJECTED);
   await site.redeploy({ rules: { site: { ...rules.site, key: ["ip", "path"] } } });
   await startIsolates();
-  expect(await visit(MEMBER)).toEqual(ALLOWED);
-  expect(await run(`import ${writeInput((await run("export --inactive")).stdout)}`)).toMatchObject({
-    code: 0,
-  });
-  expect((await run("prune site")).stdout).toContain("deleted: 1");
   expect(await visit(MEMBER)).toEqual(REJECTED);
+  expect((await run("prune site")).stdout).toContain("deleted: 0");
+  expect(await visit(MEMBER)).toEqual(REJECTED);
+
+  await run(`import --undo ${writeInput((await run("export")).stdout)}`);
+  expect(await visit(MEMBER)).toEqual(ALLOWED);
 });
 
 it.each(["weur", "apac"])(

@@ -22,7 +22,8 @@ describe("a move", () => {
     await (isRotation ? rotate(2) : edit({}));
     const result = await move();
     expect(await Promise.all(keys.map(getBalance))).toEqual([1_000, 10, 0]);
-    expect(result).toEqual({ imported: 2, expired: 0, failed: [] });
+    // After an edit, credits follow by themselves.
+    expect(result).toEqual({ imported: isRotation ? 2 : 0, expired: 0, failed: [] });
     expect(await exportCredits()).toEqual([]);
   });
 

@@ -210,7 +210,7 @@ describe("credits", () => {
   });
 });
 
-it("an export moves credits to a rule that an edit has reset, and an import adds them once", async () => {
+it("an export moves credits to a new secret, and an import adds them once", async () => {
   await deployEmpty();
   const expiresAt = now() + 900 * DAY;
   await buy("moved", "ann", 100);
@@ -223,7 +223,7 @@ it("an export moves credits to a rule that an edit has reset, and an import adds
   await advance(SECOND);
   expect(await countEntries()).toBe(3);
 
-  await getSite().redeploy({ rules: { ...RULES, moved: { ...RULES.moved, window: "year" } } });
+  await getSite().redeploy({ env: { KEY_SECRET: "a secret that replaces a lost one" } });
   await http("forget", { key: "erased", rule: "moved" });
   await buy("moved", "ann", 1);
   await advance(SECOND);

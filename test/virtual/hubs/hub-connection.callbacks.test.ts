@@ -18,7 +18,13 @@ async function connectToHub() {
     listed: new ListedClients(),
     knownClaims: new KnownClaims(),
   };
-  const handlers = { onUnblock: vi.fn(), onAnnouncements() {}, onWatched() {}, onRuleChanges() {} };
+  const handlers = {
+    onUnblock: vi.fn(),
+    onAnnouncements() {},
+    onGroups() {},
+    onWatched() {},
+    onRuleChanges() {},
+  };
   const site = await deploy({
     hasHubClass: true,
     worker(scope) {

@@ -109,9 +109,11 @@ it.each(["with", "without"])(
       });
       await site.advance(MINUTE);
     }
-    expect(new Set(site.network.calls({ from: isolate, to: "hub" }).map(({ to }) => to.name))).toEqual(
-      new Set(["oc"]),
-    );
+    // Without a connection, the isolate asks another hub for the groups.
+    const calls = site.network
+      .calls({ from: isolate, to: "hub" })
+      .filter(({ method }) => method !== "exchangeGroups");
+    expect(new Set(calls.map(({ to }) => to.name))).toEqual(new Set(["oc"]));
     expect(await countReported(isolate, "oc")).toBe(15);
   },
 );

@@ -42,7 +42,10 @@ export async function decideWithEntries(
     const since = Date.now();
     const decision = await decide();
     const mayChange = decision?.admitted === false && !decision.isDropped && count < DECISIONS_MAX;
-    if (!mayChange || !follower.hasGroups(set.indexes)) {
+    const isDue = (): boolean =>
+      follower.hasGroups(set.indexes) ||
+      follower.isDue(set.indexes, parsedRequest, "whole", ctx, epochMs(Date.now()));
+    if (!mayChange || !isDue()) {
       return decision;
     }
 

@@ -10,7 +10,7 @@ import { getCountId } from "../../../shared/owner/entries/adopt-quota.ts";
 import { scaleOverride } from "../../../shared/owner/entries/override-rate.ts";
 import { getTopUpId } from "../../../shared/owner/entries/share.ts";
 import type { ActionByKind, CommandAction } from "../../../shared/protocol/commands.ts";
-import { NO_ENTRIES, type SharedEntries } from "../../../shared/protocol/entries.ts";
+import { type AccountAddress, NO_ENTRIES, type SharedEntries } from "../../../shared/protocol/entries.ts";
 import { LIMIT_MAX } from "../../../shared/rules/parsing/rule-schema.ts";
 import { buildPolicy } from "../../../shared/rules/policy.ts";
 import { getKeyWindowEnd, getWindowAlignment } from "../../../shared/rules/window-alignment.ts";
@@ -127,8 +127,25 @@ export async function adopt(
 const scaleFor = ({ rule }: RemoteAccount, { override }: SharedEntries): SharedEntries["override"] =>
   override && scaleOverride(override, buildPolicy(rule, getWindowAlignment(rule, 0, epochMs(Date.now()))));
 
+/** Gives the client's other accounts the ban or the override that one account has now. */
+export async function mirrorFrom(
+  account: RemoteAccount,
+  entry: "ban" | "override",
+  others: readonly AccountAddress[],
+  open: (address: AccountAddress) => RemoteAccount,
+): Promise<void> {
+  const { entries } = await share(account);
+  const action = { kind: "mirror", entry, entries: { ...entries, keys: [], usage: undefined } } as const;
+  const byHash = new Map([...others, ...entries.links].map((address) => [address.hash, address]));
+  await Promise.all(
+    Array.from(byHash.values(), (address) =>
+      mirror(open(address), action, address.version === account.address.version),
+    ),
+  );
+}
+
 /** @param isSameRule true if the account is known to have the window of the one that `action` describes */
-export async function mirror(
+async function mirror(
   account: RemoteAccount,
   action: ActionByKind<"mirror">,
   isSameRule: boolean,

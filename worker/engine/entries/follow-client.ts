@@ -6,46 +6,33 @@
  *     targets:         └─▶ adopt ──┘             └─▶ deposit ─┘
  */
 import { type EarlierGroup, hasLongWindow } from "../../../shared/entries/earlier-groups.ts";
-import { BLOCK_TTL } from "../../../shared/isolate/bans/blocks.ts";
 import { carriesOver } from "../../../shared/owner/entries/override-rate.ts";
 import { listEntryIds } from "../../../shared/owner/entries/share.ts";
 import type { ActionByKind } from "../../../shared/protocol/commands.ts";
-import type { AccountAddress, SharedEntries } from "../../../shared/protocol/entries.ts";
-import type { Transfer, TransferStep } from "../../../shared/protocol/transfer.ts";
+import type { SharedEntries } from "../../../shared/protocol/entries.ts";
 import { canHaveCredits } from "../../../shared/rules/costs/credits.ts";
+import { bringCredits, type CreditMove, type CreditOutcome, type Target, UNMOVED } from "./bring-credits.ts";
 import { adopt, share } from "./entry-commands.ts";
-import type { RemoteAccount, SharedAccount } from "./remote-account.ts";
+import type { SharedAccount } from "./remote-account.ts";
 
-export interface Target extends RemoteAccount {
-  readonly group: ActionByKind<"adopt">["group"];
-}
-
-export interface FollowOptions {
-  readonly source: RemoteAccount;
+export interface FollowOptions extends Omit<CreditMove, "target"> {
   /** The client's counter under the rule, and those of the plans that have their own. */
   readonly targets: readonly [Target, ...Target[]];
   readonly isBase: EarlierGroup["isBase"];
   /** True if the source's group has been unused for a day. */
   readonly retires: boolean;
-  /** False leaves the credits to a version that may still need them. */
-  readonly takesCredits: boolean;
-  open(address: AccountAddress): RemoteAccount;
   /** Called when the source has replied. */
   readonly onShared?: (() => void) | undefined;
 }
 
-export interface Followed {
+export interface Followed extends CreditOutcome {
   /** What the source has. */
   readonly entries: SharedEntries;
   /** True if this call has changed one of the targets. */
   readonly hasChanged: boolean;
-  readonly hasMovedCredits: boolean;
-  readonly hasLeftCredits: boolean;
   readonly hasAccount: boolean;
   /** True if one of the owners runs version 0.10.0. */
   readonly isOld: boolean;
-  /** The remaining steps, which no request has to wait for. */
-  finish(): Promise<void>;
 }
 
 /** Returns the part of the source's entries that applies to a target. */
@@ -85,7 +72,9 @@ export async function followClient(options: FollowOptions): Promise<Followed> {
     }),
   );
 
-  const credits = await bringCredits(options, shared);
+  const [target] = targets;
+  const acceptsCredits = targets.length === 1 && canHaveCredits(target.rule);
+  const credits = acceptsCredits ? await bringCredits({ ...options, target }, shared) : UNMOVED;
   const isOld = shared.isOld === true || replies.includes(undefined);
   return {
     ...credits,
@@ -134,69 +123,4 @@ function buildHandOver(
   const isLinked = entries.links.some(({ hash }) => hash === targets[0].address.hash);
   const isDone = unmarked.length === 0 && (isLinked || (ids.length === 0 && !hasCredits));
   return isDone ? undefined : { ...action, ids: unmarked };
-}
-
-type CreditOutcome = Pick<Followed, "hasMovedCredits" | "hasLeftCredits" | "finish">;
-
-const send = (account: RemoteAccount, step: TransferStep) => account.call({ kind: "transfer", step });
-
-/** Moves the source's credits by the steps of `shared/owner/credits/transfer.ts`, and finishes interrupted moves first. */
-async function bringCredits(options: FollowOptions, shared: SharedAccount): Promise<CreditOutcome> {
-  const { source, targets, takesCredits, open } = options;
-  const [target] = targets;
-  const unmoved = { hasMovedCredits: false, hasLeftCredits: false, finish: async () => {} };
-  const { log, origins } = shared.transfer;
-  // An owner of version 0.10.0 hands over the keys of purchases only with a transfer, even if it has no credits.
-  const hasBalance =
-    Boolean(shared.result.credits) || (shared.isOld && origins.length > 0 && log === undefined);
-  if (!(hasBalance || log?.outgoing || log?.isOpen) || targets.length > 1 || !canHaveCredits(target.rule)) {
-    // Another isolate may have moved the credits since the caller has been rejected.
-    return { ...unmoved, hasMovedCredits: Date.now() - (log?.changedAt ?? 0) < BLOCK_TTL };
-  }
-  if (!takesCredits) {
-    return { ...unmoved, hasLeftCredits: true };
-  }
-
-  /** Returns the steps that follow the deposit. */
-  const deliver = async (
-    from: RemoteAccount,
-    transfer: Transfer | undefined,
-  ): Promise<() => Promise<void>> => {
-    if (transfer === undefined) {
-      return unmoved.finish;
-    }
-    const { ruleVersion, key, stamp } = transfer.to;
-    const to = open({ version: ruleVersion, hash: key, owners: stamp?.owners ?? target.address.owners });
-    await send(to, { type: "deposit", transfer });
-    return async () => {
-      await send(from, { type: "confirm", id: transfer.id });
-      await send(to, { type: "close" });
-    };
-  };
-
-  const own = (await share(target)).transfer;
-  await (await deliver(target, own.log?.outgoing))();
-  await (await deliver(source, log?.outgoing))();
-  if (log?.isOpen) {
-    await send(source, { type: "close" });
-  }
-
-  // Version 0.3.0 has copied balances instead of moving them. A source that has never received any cannot have got it back.
-  const known = [...own.origins, ...(own.log?.known ?? [])];
-  const isCopy =
-    log?.copy !== undefined || (!log?.received.length && origins.some((at) => known.includes(at)));
-  if (isCopy && own.log?.outgoing === undefined) {
-    return { ...unmoved, hasMovedCredits: log?.outgoing !== undefined };
-  }
-
-  // `open` creates the account under its own rule. Another version that finishes the move could not do that.
-  const stamp = { by: "code", at: 0, ...shared.transfer.stamp, ...target.group };
-  const to = { ruleVersion: target.address.version, key: target.address.hash, stamp };
-  await send(target, { type: "open", to });
-  const { transfer } = await send(source, { type: "withdraw", to, staysActive: true });
-  const outgoing = transfer?.log?.outgoing;
-  const finish = outgoing
-    ? await deliver(source, outgoing)
-    : async () => void (await send(target, { type: "close" }));
-  return { hasMovedCredits: true, hasLeftCredits: false, finish };
 }

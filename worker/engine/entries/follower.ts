@@ -26,7 +26,8 @@ import type { CreditHost } from "../credits/unused-credits.ts";
 import type { IsolateLocation } from "../isolate-location.ts";
 import type { NamedKey } from "../owners/named-key.ts";
 import type { WaitUntilContext } from "../owners/wait-until.ts";
-import { type Followed, followClient, type Target } from "./follow-client.ts";
+import type { Target } from "./bring-credits.ts";
+import { type Followed, followClient } from "./follow-client.ts";
 import type { GroupDirectory } from "./group-directory.ts";
 import { openAccount } from "./remote-account.ts";
 
@@ -125,6 +126,17 @@ export class Follower {
     }
   }
 
+  /**
+   * An ordinary request has already waited for its own hub, so it waits for another one only under a rule that fails
+   * closed.
+   */
+  #waitsForGroups(indexes: readonly number[], need: Need, ctx: WaitUntilContext, now: EpochMs): boolean {
+    return (
+      this.#isAskingHub(ctx, now) &&
+      (need === "whole" || indexes.some((index) => this.#limiter.rules[index]?.onFailure === "closed"))
+    );
+  }
+
   hasGroups(indexes: readonly number[]): boolean {
     return indexes.some((index) => this.#limiter.groups.listEarlier(index).length > 0);
   }
@@ -137,7 +149,10 @@ export class Follower {
     ctx: WaitUntilContext,
     now: EpochMs,
   ): boolean {
-    return this.#isAskingHub(ctx, now) || this.#start(indexes, request, need, ctx, now) !== undefined;
+    return (
+      this.#waitsForGroups(indexes, need, ctx, now) ||
+      this.#start(indexes, request, need, ctx, now) !== undefined
+    );
   }
 
   /** @param since a change that has ended after this time is reported, whichever request has caused it */
@@ -151,7 +166,9 @@ export class Follower {
     const getDeadline = ({ deadline }: Rule): number => (deadline === "auto" ? WAIT_MS : deadline);
     const startedAt = Date.now();
     const deadlines = indexes.map((index) => getDeadline(this.#limiter.rules[index] as Rule));
-    await this.loadGroups(ctx, startedAt + Math.min(...deadlines));
+    if (this.#waitsForGroups(indexes, need, ctx, epochMs(startedAt))) {
+      await this.loadGroups(ctx, startedAt + Math.min(...deadlines));
+    }
 
     const waits = this.#start(indexes, request, need, ctx, epochMs(Date.now()), since) ?? [];
     const isPending = ([rule, { at, isShared, endedAt }]: Wait): boolean =>

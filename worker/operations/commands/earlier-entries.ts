@@ -9,7 +9,7 @@ import { type CommandAction, isPurchase } from "../../../shared/protocol/command
 import type { AccountAddress } from "../../../shared/protocol/entries.ts";
 import { getMaxReplacementLimit } from "../../../shared/rules/bounds/capacity.ts";
 import { epochMs } from "../../../shared/time.ts";
-import { knowsKey, mirror, share } from "../../engine/entries/entry-commands.ts";
+import { knowsKey, mirrorFrom, share } from "../../engine/entries/entry-commands.ts";
 import type { Followed } from "../../engine/entries/follow-client.ts";
 import { openAccount, type RemoteAccount } from "../../engine/entries/remote-account.ts";
 import type { callOwner } from "../../engine/owners/command.ts";
@@ -116,23 +116,6 @@ export async function sendToAllGroups(
     );
   }
   return reply;
-}
-
-/** Gives the client's other accounts the ban or the override that one account has now. */
-async function mirrorFrom(
-  account: RemoteAccount,
-  entry: "ban" | "override",
-  others: readonly AccountAddress[],
-  open: (address: AccountAddress) => RemoteAccount,
-): Promise<void> {
-  const { entries } = await share(account);
-  const action = { kind: "mirror", entry, entries: { ...entries, keys: [], usage: undefined } } as const;
-  const byHash = new Map([...others, ...entries.links].map((address) => [address.hash, address]));
-  await Promise.all(
-    Array.from(byHash.values(), (address) =>
-      mirror(open(address), action, address.version === account.address.version),
-    ),
-  );
 }
 
 /** The lists show an entry under its earlier hash until its client returns. A command by that hash goes to that account. */
