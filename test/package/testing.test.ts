@@ -12,8 +12,8 @@ const readSample = (guide: string, file: string): string =>
   );
 
 it.each([
-  ["Node", "vitest.config.ts", "49 passed | 1 skipped (50)"],
-  ["workerd", "vitest.workerd.config.ts", "50 passed (50)"],
+  ["Node", "vitest.config.ts", "50 passed | 1 skipped (51)"],
+  ["workerd", "vitest.workerd.config.ts", "51 passed (51)"],
 ])(
   "the same test files pass in %s, and log no errors or routine events",
   async (runtime, config, total) => {
