@@ -3,6 +3,7 @@ import { formatNumber } from "../../cli/terminal/columns.ts";
 import { percentile } from "../../simulation/tools/statistics.ts";
 import { buildBundle, type Globals } from "../../simulation/virtual-platform/bundle.ts";
 import type { ObjectClass } from "../../simulation/virtual-platform/durable-object.ts";
+import { sumCounts } from "../../simulation/virtual-platform/meter.ts";
 import { POPS, type Pop } from "../../simulation/virtual-platform/places.ts";
 import { Platform } from "../../simulation/virtual-platform/platform.ts";
 import type { MeteredStorage } from "../../simulation/virtual-platform/storage.ts";
@@ -16,7 +17,17 @@ const PAUSE_MS = 2_000;
 /** With many customers, a call may take this many times as long as with few. */
 const GROWTH_MAX = 1.25;
 
-const CALLS = ["limit, unlimited", "peek", "charge", "charge with a key", "reserveAll and settle"] as const;
+const CALLS = [
+  "limit, unlimited",
+  "peek",
+  "charge",
+  "charge with a key",
+  "reserveAll and settle",
+  "charge, recorded",
+  "usage by day",
+  "topUp",
+  "forget",
+] as const;
 type CallName = (typeof CALLS)[number];
 
 /** `id` is unique to the call. */
@@ -31,7 +42,7 @@ interface Variant {
 interface Package {
   readonly KeyOwner: ObjectClass;
   createLimiter(options: object): Record<
-    "limit" | "peek" | "charge",
+    "limit" | "peek" | "charge" | "usage" | "topUp" | "forget",
     (...args: unknown[]) => Promise<unknown>
   > & {
     reserveAll(keys: object): Promise<{ settle(costs: object): Promise<boolean> }>;
@@ -42,7 +53,11 @@ const createOnecount = (bundle: (globals: Globals) => unknown): Variant => ({
   loadObjectClass: (globals) => (bundle(globals) as Package).KeyOwner,
   loadWorker(globals) {
     const quota = { limit: 1e9, window: "month" };
-    const rules = { requests: quota, tokens: { ...quota, limits: { enterprise: "unlimited" } } };
+    const rules = {
+      billed: { ...quota, usage: true },
+      requests: quota,
+      tokens: { ...quota, limits: { enterprise: "unlimited" } },
+    };
     const limiter = (bundle(globals) as Package).createLimiter({ rules });
     return {
       "limit, unlimited": (key) => limiter.limit("tokens", key, { plan: "enterprise" }),
@@ -53,6 +68,10 @@ const createOnecount = (bundle: (globals: Globals) => unknown): Variant => ({
         const reservation = await limiter.reserveAll({ requests: key, tokens: { key, cost: 4_000 } });
         return reservation.settle({ tokens: 500 });
       },
+      "charge, recorded": (key) => limiter.charge("billed", key, 500),
+      "usage by day": (key) => limiter.usage("billed", key, { by: "day" }),
+      topUp: (key) => limiter.topUp("billed", key, 500),
+      forget: (key) => limiter.forget("billed", key),
     };
   },
 });
@@ -89,6 +108,11 @@ const PLAIN: Variant = {
       charge: (key) => add(key, 500),
       "charge with a key": (key, id) => add(key, 500, id),
       "reserveAll and settle": (key) => add(key, 4_000).then(() => add(key, -3_500)),
+      // One read or one write stands for each of these, because the plain object would keep everything in its row.
+      "charge, recorded": (key) => add(key, 500),
+      "usage by day": (key) => add(key, 0),
+      topUp: (key) => add(key, -500),
+      forget: (key) => add(key, -1),
     };
   },
 };
@@ -123,22 +147,23 @@ async function measure(variant: Variant, customers: number): Promise<Map<CallNam
     return latencies;
   }
 
-  // Every customer gets counters under both rules.
+  // Every customer gets counters under all rules, and a usage record.
   await run("reserveAll and settle", customers, 20);
+  await run("charge, recorded", customers, 20);
   platform.freeMemory();
 
   const figures = new Map<CallName, Figures>();
   for (const name of CALLS) {
     platform.takeMeter();
     const latencies = await run(name, MEASURED_CALLS, PAUSE_MS);
-    const { owner, hub } = platform.takeMeter();
+    const { calls, rowsWritten } = sumCounts(Object.values(platform.takeMeter()));
     figures.set(name, {
       ms: percentile(
         latencies.sort((a, b) => a - b),
         0.5,
       ),
-      calls: (owner.calls + hub.calls) / MEASURED_CALLS,
-      rows: (owner.rowsWritten + hub.rowsWritten) / MEASURED_CALLS,
+      calls: calls / MEASURED_CALLS,
+      rows: rowsWritten / MEASURED_CALLS,
     });
   }
   return figures;
