@@ -5,7 +5,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { json } from "node:stream/consumers";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import type { QuotaWarning } from "../../presets/library.ts";
+import type { QuotaWarning } from "../../shared/protocol/quota-warning.ts";
 import { findSectionBlocks, readRepositoryFile } from "./docs.ts";
 import { copyExample, type DevServer, run, startDevServer } from "./tools.ts";
 
