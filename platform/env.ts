@@ -56,10 +56,10 @@ export interface Env<Secret extends string | SecretBinding = string> {
   /** The webhook that receives the same `warn_at` messages, and the base64 secret that signs them. */
   readonly WARN_URL?: Secret;
   readonly WARN_SECRET?: Secret;
-  /** The secret for hashing keys. Without it a public default is used, and anybody can compute the hashes. */
+  /** The secret for hashing keys. By default, a private one is derived from the Durable Object namespace. */
   readonly KEY_SECRET?: Secret;
   /**
-   * The value of KEY_SECRET before its last change. Usage reports and `forget` then also find a client's earlier data.
+   * The value of KEY_SECRET before its last change. Clients then keep their bans, overrides, credits and usage.
    */
   readonly KEY_SECRET_PREVIOUS?: Secret;
   /** How keys are displayed: `hash` (default) hides them, `masked` shortens them, `plain` shows them. */

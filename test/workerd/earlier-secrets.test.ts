@@ -22,6 +22,11 @@ afterEach(() => {
 
 describe("the earlier secrets", () => {
   it.each([
+    [{ KEY_SECRET: "" }, { public: PUBLIC }],
+    [
+      { KEY_SECRET: undefined, KEY_SECRET_PREVIOUS: PREVIOUS },
+      { previous: PREVIOUS, public: PUBLIC },
+    ],
     [{ KEY_SECRET: CURRENT }, { derived: DERIVED, public: PUBLIC }],
     [
       { KEY_SECRET: CURRENT, KEY_SECRET_PREVIOUS: PREVIOUS },
@@ -37,14 +42,15 @@ describe("the earlier secrets", () => {
     ],
     [{ KEY_SECRET: DERIVED, KEY_SECRET_PREVIOUS: "" }, { public: PUBLIC }],
   ])("are distinct, and exclude the current one (case %#)", async (secrets, expected) => {
-    const { earlier, isDerived } = await loadSecrets(secrets);
+    const { keys: current, earlier, isDerived } = await loadSecrets(secrets);
 
     const keys = Object.entries(expected).map(async ([kind, secret]) => ({
       kind,
       keys: await deriveSecret("keys", secret),
     }));
     expect(earlier).toEqual(await Promise.all(keys));
-    expect(isDerived).toBe(secrets.KEY_SECRET === DERIVED);
+    expect(current).toEqual(await deriveSecret("keys", secrets.KEY_SECRET || DERIVED));
+    expect(isDerived).toBe(secrets.KEY_SECRET !== CURRENT);
   });
 
   it("gain KEY_SECRET_PREVIOUS soon after the Secrets Store recovers, and keep it if the store fails again", async () => {

@@ -109,6 +109,7 @@ export class Deployment<W = DefaultWorker> {
   readonly #isolates: Isolate[] = [];
   /** Node stops forwarding the signal of a request that it has collected. */
   readonly #openRequests = new Set<Request>();
+  readonly #seed: number;
   #version: Version<W>;
   #bundle: Bundle;
 
@@ -124,6 +125,7 @@ export class Deployment<W = DefaultWorker> {
       objectStartMs,
     });
     this.#driver = new Driver(this.platform);
+    this.#seed = seed;
     this.#version = version;
     this.#bundle = bundle;
     this.#deployObjects(version, bundle);
@@ -242,7 +244,9 @@ export class Deployment<W = DefaultWorker> {
 
   #createEnv({ env, hasHubClass }: Version<unknown>): Scope["env"] {
     const { KEY_SECRET, KEY_OWNER } = this.platform.env;
-    const namespace = { ...KEY_OWNER, idFromName: (name: string) => name, jurisdiction: () => namespace };
+    // As on Cloudflare, each namespace has its own ids. A hub compares its id, which is its name here, with those of the regions.
+    const idFromName = (name: string): string => (getRole(name) === "hub" ? name : `${this.#seed} ${name}`);
+    const namespace = { ...KEY_OWNER, idFromName, jurisdiction: () => namespace };
     return { KEY_SECRET, KEY_OWNER: namespace, ...(hasHubClass && { REGION_HUB: namespace }), ...env };
   }
 

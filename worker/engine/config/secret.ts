@@ -48,10 +48,10 @@ export async function deriveSecrets(
   { keySecret, previous, previousProblem }: SecretSources,
   derived: string | undefined,
 ): Promise<DerivedSecrets> {
-  const current = keySecret || PUBLIC_SECRET;
+  const current = keySecret || derived || PUBLIC_SECRET;
   const kinds = new Map<string | undefined, EarlierSecret["kind"]>([
     [previous, "previous"],
-    [keySecret && derived, "derived"],
+    [derived, "derived"],
     [PUBLIC_SECRET, "public"],
   ]);
   const others = [...kinds].filter(([secret]) => secret && secret !== current);
