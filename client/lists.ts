@@ -15,7 +15,7 @@ import type { Failed } from "./outcome.ts";
 
 /** Selects a page of a list. */
 export interface ListRequest extends ListOptions {
-  /** Lists the entries that no longer apply, because their rule was removed or reset, or KEY_SECRET has changed. */
+  /** Lists the entries that no longer apply, because their rule was removed or has another key, or their secret is gone. Also lists those that still need KEY_SECRET_PREVIOUS. */
   readonly inactive?: boolean | undefined;
 }
 

@@ -14,11 +14,18 @@ type Page = v.InferOutput<typeof pageSchema>;
 
 const kind = "inactive-credits";
 
-/** Stops at the first page that has a balance, because the Worker calls a Durable Object for each entry. */
-export async function findInactiveCredits(url: string): Promise<readonly ResetFinding[]> {
+/**
+ * Stops at the first page that has a balance, because the Worker calls a Durable Object for each entry.
+ * @param hasPreviousSecret true to leave out the credits that wait under KEY_SECRET_PREVIOUS, which can be spent
+ */
+export async function findInactiveCredits(
+  url: string,
+  hasPreviousSecret: boolean,
+): Promise<readonly ResetFinding[]> {
   let cursor: string | null = null;
   do {
-    const response = await sendToApi({ url }, buildListPath("credits", { inactive: true, cursor }));
+    const path: string = `${buildListPath("credits", { cursor })}&inactive=${hasPreviousSecret ? "lost" : "true"}`;
+    const response = await sendToApi({ url }, path);
     if (response.kind === "failed") {
       return [{ kind, text: `it is unknown whether credits are inactive: ${response.message}` }];
     }

@@ -1,32 +1,92 @@
-/** For `check --url`: reports a rotation of KEY_SECRET. */
-import type { SecretRotation } from "../../shared/rules/ids/counter-identity.ts";
+/** For `check --url`: reports what depends on other secrets than the Worker's current one. */
+import { quote } from "../../shared/quote.ts";
+import type {
+  DeploymentDetails,
+  PreviousSecretUse,
+  SecretRotation,
+  StrandedEntries,
+  WaitingEntries,
+} from "../../shared/rules/ids/counter-identity.ts";
 import { adviseSecret, type Deployment } from "../config/deployments.ts";
-import type { ResetFindings } from "../ids/resets.ts";
+import type { ResetFinding, ResetFindings } from "../ids/resets.ts";
+import { formatNumber } from "../terminal/columns.ts";
+import { selectListed } from "./waiting-entries.ts";
 
 const DAY_MS = 86_400_000;
 
-/** The warning lasts for a billing month. It then becomes a note, because the previous secret may be lost. */
+/** The warning lasts for a billing month. The previous secret may be lost, or deleted on purpose. */
 const WARNING_MS = 35 * DAY_MS;
 
-/** Collectors keep usage for this long. */
-const USAGE_RETENTION_MS = 400 * DAY_MS;
-
-export function reportRotation(
-  rotation: SecretRotation | undefined,
+export async function reportSecrets(
+  url: string,
+  details: DeploymentDetails,
   now: number,
   targets: readonly Deployment[],
-): ResetFindings {
-  if (rotation === undefined || now - rotation.at > USAGE_RETENTION_MS) {
-    return { warnings: [], notes: [] };
-  }
-  const { at, previous } = rotation;
-  const event = `KEY_SECRET was changed on ${new Date(at).toISOString().slice(0, 10)}, which reset all counters, bans and overrides`;
-  if (previous === "correct") {
-    return { warnings: [], notes: [`${event}. Usage reports and forget also use KEY_SECRET_PREVIOUS`] };
-  }
+): Promise<ResetFindings> {
+  const { rotation, previousSecret, stranded = [], rulesWithOtherSecret = [], limiters } = details;
+  const advice = adviseSecret(targets, "KEY_SECRET_PREVIOUS");
+  const hasUsage = limiters.some(({ rules }) => rules.some((rule) => rule.hasUsage));
+  const lacksPrevious =
+    rotation !== undefined && rotation.previous !== "correct" && now - rotation.at <= WARNING_MS;
+  const listed = await selectListed<WaitingEntries>(url, [
+    ...stranded,
+    ...(previousSecret ? [previousSecret] : []),
+  ]);
+  const previous = previousSecret && {
+    ...previousSecret,
+    count: listed.includes(previousSecret) ? previousSecret.count : 0,
+  };
+
+  return {
+    warnings: [
+      ...(lacksPrevious ? [describeRotation(rotation, advice)] : []),
+      ...stranded
+        .filter((entries) => listed.includes(entries))
+        .map((entries) => describeStranded(entries, advice)),
+      ...rulesWithOtherSecret.map(describeOtherSecret),
+    ],
+    notes: previous === undefined || lacksPrevious ? [] : [describePrevious(previous, hasUsage, now)],
+  };
+}
+
+const formatDay = (time: number): string => new Date(time).toISOString().slice(0, 10);
+
+const countEntries = (count: number): string =>
+  count === 1 ? "1 entry waits" : `up to ${formatNumber(count)} entries wait`;
+
+function describeRotation({ at, previous }: SecretRotation, advice: string): ResetFinding {
   const cause = previous === "missing" ? "is not set" : "is not the secret from before that change";
-  const text = `${event}. KEY_SECRET_PREVIOUS ${cause}, so a client's usage report and forget miss its earlier data. Set it${adviseSecret(targets, "KEY_SECRET_PREVIOUS")}`;
-  return now - at > WARNING_MS
-    ? { warnings: [], notes: [text] }
-    : { warnings: [{ kind: "rotated-secret", text }], notes: [] };
+  const text = `KEY_SECRET was changed on ${formatDay(at)}. KEY_SECRET_PREVIOUS ${cause}, so long quotas have restarted, and a client's usage report and forget miss its earlier data. Set it${advice}`;
+  return { kind: "rotated-secret", text };
+}
+
+const describeStranded = ({ rule, count }: StrandedEntries, advice: string): ResetFinding => ({
+  kind: "stranded-entries",
+  rule,
+  text: `${countEntries(count)} under a secret that the Worker lacks. Such bans, overrides and credits do not apply. Set KEY_SECRET_PREVIOUS to that secret${advice}`,
+});
+
+const describeOtherSecret = (rule: string): ResetFinding => ({
+  kind: "different-secret",
+  rule,
+  text: `another Worker or version keeps running a rule named ${quote(rule)} on the same Durable Objects, with a different secret. Give both the same KEY_SECRET, or rename one of the rules`,
+});
+
+function describePrevious(
+  { count, neededUntil, isComplete }: PreviousSecretUse,
+  hasUsage: boolean,
+  now: number,
+): string {
+  const reasons = [
+    count > 0 &&
+      `${countEntries(count)} under it. Move such entries with export --inactive --keys FILE, and import`,
+    neededUntil > now && `its last window ends before ${formatDay(neededUntil + DAY_MS)}`,
+    !isComplete && "some regions have not reported what depends on it",
+  ].filter(Boolean);
+  if (reasons.length > 0) {
+    return `keep KEY_SECRET_PREVIOUS: ${reasons.join("; ")}`;
+  }
+
+  const caveat = hasUsage ? ". Usage reports and forget then miss the usage that was recorded under it" : "";
+  return `KEY_SECRET_PREVIOUS may be deleted or replaced${caveat}`;
 }

@@ -30,8 +30,8 @@ export const LIST_OPTIONS = {
   rule: { type: "string" },
   inactive: { type: "boolean" },
 } as const;
-export const INACTIVE_HELP = `  --inactive        only the entries that no longer apply, because their rule was removed or reset, or KEY_SECRET has
-                    changed`;
+export const INACTIVE_HELP = `  --inactive        only the entries that no longer apply, because their rule was removed or has another key, or their
+                    secret is gone. Also those that still need KEY_SECRET_PREVIOUS`;
 
 const text = v.nullable(v.string());
 const entrySchema = v.looseObject({
@@ -152,7 +152,7 @@ export async function prune(args: string[], usage: string): Promise<void> {
   const help = `Usage: ${usage} RULE
 
 Deletes the inactive bans and overrides that were set under a rule name. An entry is inactive if its rule was removed or
-reset, or KEY_SECRET has changed. Run \`export --inactive\` first to see and keep them. Credits are not deleted.
+has another key, or if its secret is gone. Run \`export --inactive\` first to see and keep them. Credits are not deleted.
 
 Options:
 ${WHO_HELP}

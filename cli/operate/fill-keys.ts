@@ -1,4 +1,4 @@
-/** `export --keys`: finds the keys of the entries that a change of KEY_SECRET has made inactive. */
+/** `export --keys`: finds the keys of the entries that are stored under an earlier secret. */
 import { readFileSync } from "node:fs";
 import { TextDecoder } from "node:util";
 import * as v from "valibot";
@@ -103,5 +103,5 @@ export function describeKeyless(entries: readonly ExportedEntry[]): string {
   const summary = `Entries without a key: ${formatNumber(length)} of ${formatNumber(entries.length)}.`;
   return length === 0
     ? summary
-    : `${summary} Their keys are not in the file, KEY_SECRET_PREVIOUS is not their secret, or their rule was reset.`;
+    : `${summary} Their keys are not in the file, KEY_SECRET_PREVIOUS is not their secret, or their rule has changed.`;
 }

@@ -4,7 +4,7 @@ import { type Env, readSecret } from "../../platform/env.ts";
 import type { DeploymentDetails } from "../../shared/rules/ids/counter-identity.ts";
 import type { ResolvedConfig } from "../../worker/engine/config/config.ts";
 import { listLimiters } from "../../worker/engine/config/rule-reader.ts";
-import { describeRotation } from "./rotation/secret-rotation.ts";
+import { fetchSecretUse } from "./rotation/secret-rotation.ts";
 
 export async function describeDeployment(env: Env, config: ResolvedConfig): Promise<DeploymentDetails> {
   const needed = env.WARN_URL ? (["WARN_URL", "WARN_SECRET"] as const) : [];
@@ -19,17 +19,22 @@ export async function describeDeployment(env: Env, config: ResolvedConfig): Prom
     }
   }
   const limiters = listLimiters(config.bindings, config.settings);
-  const ruleNames = limiters.flatMap(({ rules }) => rules.map(({ name }) => name));
   const secrets = config.ok ? config.parts.secrets : undefined;
   if (secrets?.previousProblem !== undefined) {
     problems.add(secrets.previousProblem);
   }
-  const rotation = secrets && (await describeRotation(env, secrets, ruleNames));
+  const use =
+    secrets &&
+    (await fetchSecretUse(
+      env,
+      secrets,
+      limiters.flatMap(({ rules }) => rules),
+    ));
   return {
     limiters,
-    rotation,
+    ...use?.describe(Boolean(env.KEY_SECRET_PREVIOUS)),
     jurisdiction: env.JURISDICTION,
-    hasDerivedSecret: secrets?.isDerived,
+    hasDerivedSecret: use?.needsDerivedSecret,
     missingSecrets,
     problems: [...problems],
   };

@@ -22,8 +22,8 @@ export interface BlockEntry<Name extends string = string> {
   /** The key's hash. Pass it with `by: "hash"` to remove the entry. */
   readonly hash: string;
   /**
-   * Identifies the `KEY_SECRET` and the rule id that `hash` was computed with. An import uses `hash` only if
-   * both are unchanged.
+   * Identifies the secret and the rule id that `hash` was computed with. An import uses `hash` only if the Worker has that
+   * secret, and the id is unchanged.
    */
   readonly hashId: string | null;
   /** The end, as Unix time in milliseconds. */
@@ -194,7 +194,7 @@ export interface ImportResult {
   readonly networks?: { readonly added: readonly string[]; readonly free: number };
 }
 
-/** A key in the form that an import accepts, and the hash that it had under KEY_SECRET_PREVIOUS. */
+/** A key in the form that an import accepts, and the hash that it had under an earlier secret. */
 export interface PreviousHash {
   readonly key: string;
   readonly hash: string;

@@ -285,7 +285,6 @@ describe("a new project", { timeout: 120_000 }, () => {
     rmSync(project.config);
     expect(await project.findWarnings()).toEqual([
       expect.stringMatching(/RULE_IDS: expected an id .*, got "x" for the rule "api"/),
-      expect.stringContaining("has no KEY_SECRET"),
       expect.stringContaining("has no WARN_SECRET"),
     ]);
   });

@@ -184,7 +184,7 @@ export class ClientSearch {
       this.#scope.rules.listByName(onlyRule);
     }
 
-    const plan = planErasure(handles, resolveKeys, (rule) =>
+    const plan = await planErasure(handles, this.#scope.background, resolveKeys, (rule) =>
       onlyRule === undefined && canHaveCredits(rule) ? 2 : 1,
     );
     if (onlyRule === undefined) {

@@ -26,7 +26,7 @@ export async function assertNoCredits(
     .filter(({ handle }) => canHaveCredits(handle.rule))
     .flatMap(({ handle: { rule }, keys }) =>
       keys.map(async (key) =>
-        hasCredits(await sendCommand(env, rule, key, READ_STATE)) ? [rule.baseRuleName ?? rule.name] : [],
+        hasCredits(await sendCommand(env, key.rule, key, READ_STATE)) ? [rule.baseRuleName ?? rule.name] : [],
       ),
     );
   const earlier = inactive.map(async (entry) => {

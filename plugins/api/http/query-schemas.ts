@@ -69,7 +69,7 @@ export const parseListQuery = /* @__PURE__ */ createParser(listQuerySchema, {
   rule,
   cursor: "the cursor of the previous page",
   limit: `an integer from 1 to ${PAGE_SIZE_MAX}`,
-  inactive: '"true" or "false"',
+  inactive: '"true", "false" or "lost"',
 });
 export const parseHashQuery = /* @__PURE__ */ createParser(hashQuerySchema, { by: '"hash"' });
 export const parseLiveQuery = /* @__PURE__ */ createParser(liveQuerySchema, { rule, key });

@@ -6,7 +6,12 @@ import { isForever } from "../../../shared/forever.ts";
 import { deposit, withdraw } from "../../../shared/owner/credits/balance.ts";
 import type { CreditEntry, CreditPage, ListOptions } from "../../../shared/protocol/list-entries.ts";
 import { epochMs } from "../../../shared/time.ts";
-import { fetchStoredPage, type ListSource, toListEntry } from "../../../worker/operations/commands/lists.ts";
+import {
+  type EntrySelection,
+  fetchStoredPage,
+  type ListSource,
+  toListEntry,
+} from "../../../worker/operations/commands/lists.ts";
 import { type CallAccount, fetchAccount } from "./credit-accounts.ts";
 
 /** The maximum number of owners that one page calls. They are called at once. */
@@ -16,16 +21,10 @@ const CREDIT_PAGE_MAX = 50;
 export async function fetchCreditPage(
   source: ListSource,
   options: ListOptions,
-  inactive: boolean,
+  selection: EntrySelection,
   call: CallAccount,
 ): Promise<CreditPage> {
-  const { entries, cursor } = await fetchStoredPage(
-    source,
-    "credits",
-    options,
-    inactive ? "inactive" : "active",
-    CREDIT_PAGE_MAX,
-  );
+  const { entries, cursor } = await fetchStoredPage(source, "credits", options, selection, CREDIT_PAGE_MAX);
   const credits = await Promise.all(
     entries.map(async (entry): Promise<CreditEntry[]> => {
       const account = await fetchAccount(call, entry);
@@ -40,7 +39,7 @@ export async function fetchCreditPage(
         }
       }
       // Importing the entry finishes its transfer, even if it has no credits.
-      const isUnfinished = inactive && (isOpen || outgoing !== undefined);
+      const isUnfinished = selection !== "active" && (isOpen || outgoing !== undefined);
       if (balance.lots.length + balance.owed === 0 && !isUnfinished) {
         return [];
       }

@@ -22,13 +22,22 @@ export interface Job {
   readonly rule: Rule;
   readonly key: NamedKey;
   readonly client: Counter;
+  /** True if the entry was exported under another hash than its key has now. */
+  readonly isMoved: boolean;
   readonly action: CommandAction;
   readonly note: string | undefined;
+}
+
+/** A site-wide ban under an earlier secret, which an import replaces. */
+export interface Retirement {
+  readonly secret: Uint32Array;
+  readonly lift: NetworkCommand;
 }
 
 export interface NetworkJob {
   readonly position: Position;
   readonly command: NetworkCommand;
+  readonly retirement?: Retirement | undefined;
   readonly note: string | undefined;
 }
 

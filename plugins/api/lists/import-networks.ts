@@ -9,6 +9,7 @@ import {
   describeMissed,
   TOO_MANY_NETWORKS,
 } from "../../../worker/operations/bans/network-commands.ts";
+import { retireSiteBans } from "./earlier-site-bans.ts";
 import type { Importer, NetworkJob, Position } from "./import-jobs.ts";
 
 const LIST_FULL =
@@ -57,6 +58,12 @@ export async function importNetworks(
       found.add(position);
     }
   }
+
+  const retirements = jobs.flatMap(
+    ({ retirement }, index) => (reply.results[index]?.ban && retirement) || [],
+  );
+  await retireSiteBans(importer, retirements);
+
   const isFull = reply.free === 0 && commands.some(({ kind }) => kind === "ban");
   return [describeMissed(reply), isFull ? LIST_FULL : undefined, reply.evicted ? BANS_EVICTED : undefined];
 }

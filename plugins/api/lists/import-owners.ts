@@ -79,14 +79,14 @@ export async function runJobs(
     jobs,
     ({ key }) => key.hash,
     addFailure,
-    async ({ position, rule, key, client, action }) => {
+    async ({ position, rule, key, client, isMoved, action }) => {
       // An owner announces a removal itself.
       const isRemoval = !("until" in action);
       const options = isRemoval ? FEW_RETRIES : { ...FEW_RETRIES, returnsNews: true as const };
       const send = () => callOwner(importer.env, rule, key, action, undefined, options);
 
-      // Of an imported ban and one in an earlier group, the longer one applies anyway.
-      const { result, news = [] } = await (action.kind === "block"
+      // Of an imported ban and one in an earlier group, the longer one applies anyway. A moved one must stop waiting there.
+      const { result, news = [] } = await (action.kind === "block" && !isMoved
         ? send()
         : sendToAllGroups(importer, client, action, send));
       announcements.push(...news);

@@ -36,6 +36,7 @@ import { BLOCK_SECONDS_MAX, OVERRIDE_SECONDS_MAX } from "../../../worker/operati
 import { OVERRIDE_LIMIT, parseInput } from "../../../worker/remote/limit-request.ts";
 import { parseDate } from "../../common/dates.ts";
 import type { Target } from "./credit-import.ts";
+import { planRetirement } from "./earlier-site-bans.ts";
 import type { BalanceJob, Importer, Job, NetworkJob, Position } from "./import-jobs.ts";
 import { type Entry, findTargets } from "./import-targets.ts";
 import {
@@ -115,6 +116,7 @@ export function planEntry(
       {
         position,
         command: { ...command, isImported },
+        retirement: kind === "block" ? planRetirement(importer, entry) : undefined,
         note: kind === "block" ? findSiteBypass(importer, key) : undefined,
       },
     ];
@@ -149,6 +151,7 @@ export function planEntry(
     ).map(([counter, named, client]) => ({
       position,
       client,
+      isMoved: Boolean(entry.hash) && entry.hash !== named.hash,
       rule: counter.rule,
       key: named,
       action: createAction(counter),

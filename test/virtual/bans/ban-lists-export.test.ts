@@ -127,7 +127,7 @@ describe.runIf(isFull).each(["plain", "hash"])(
       expect(await code("usage", "api", "ann", period)).toMatchObject({ allowed: 7, rejected: 0 });
       // Without a key, nothing connects the two hashes.
       expect(await readUsage()).toEqual(KEY_DISPLAY === "plain" ? [1, 7] : [1, 3, 4]);
-      expect(await check()).toContain("Usage reports and forget also use KEY_SECRET_PREVIOUS");
+      expect(await check()).toContain("keep KEY_SECRET_PREVIOUS");
       expect(await list("overrides", "inactive=true")).toHaveLength(1);
       const days = (await api(`usage?rule=api&key=ann&from=${period.from}&by=day`)).body.usage.length;
       expect((await api("forget", { key: "ann" })).body).toMatchObject({

@@ -1,7 +1,7 @@
-/** A change of KEY_SECRET takes one export and one import, with the default KEY_DISPLAY. */
+/** One export and one import end the need for KEY_SECRET_PREVIOUS, with the default KEY_DISPLAY. */
 import { expect, it } from "vitest";
 import { writeInput } from "../support/command.ts";
-import { SECOND } from "../support/deployment.ts";
+import { DAY, SECOND } from "../support/deployment.ts";
 import { API_URL, deployForEachTest } from "../support/front-ends.ts";
 
 const [OLD, NEW] = ["the old secret of this test", "the new secret of this test"];
@@ -38,24 +38,21 @@ const checkStrictly = () =>
 it("restores bans, site-wide bans, overrides and credits from a file of keys", async () => {
   await getStatus("/api", "192.0.2.1", "ann");
   await code("limit", "jobs", "a&b", { window: "1h" });
-  await run("ban api mallory --for 7d --reason scraper");
-  await run("ban web 2001:db8::7 --for 7d");
-  await run("ban --all-rules 203.0.113.66 --for 7d");
-  await run("override jobs.1h a&b --limit 3 --for 7d");
+  await run("ban api mallory --for forever --reason scraper");
+  await run("ban web 2001:db8::7 --for forever");
+  await run("ban --all-rules 203.0.113.66 --for forever");
+  await run("override jobs.1h a&b --limit 3 --for forever");
   await run("top-up api ann 500 --carry-over");
   for (const [rule, ip] of [
     ["web", "203.0.113.77"],
     ["subnet", "198.51.100.7"],
   ] as const) {
     const [{ hash }] = (await http("find", { rule, key: ip })).found;
-    await run(`ban --all-rules ${rule}:${hash} --for 7d`);
+    await run(`ban --all-rules ${rule}:${hash} --for forever`);
   }
   await rotate();
-  expect(await getStatus("/web", "203.0.113.66")).toBe(200);
-  expect(await checkStrictly()).toMatchObject({
-    code: 1,
-    stdout: expect.stringMatching(/warning: credits are inactive.* 1 client with 500 credits under "api"/),
-  });
+  await getStatus("/api", "192.0.2.1");
+  await advance(35 * DAY);
 
   const others = Array.from({ length: 250 }, (_, index) => `customer-${index}`);
   const addresses = ["2001:db8::7", "203.0.113.66", "203.0.113.77", "198.51.100.7"];
@@ -65,7 +62,7 @@ it("restores bans, site-wide bans, overrides and credits from a file of keys", a
     stderr: expect.stringMatching(/^Entries without a key: 0 of \d+\.\n$/),
   });
   expect(await cli("import", writeInput(exported.stdout))).toMatchObject({ code: 0 });
-  await advance(SECOND);
+  await rotate({ KEY_SECRET_PREVIOUS: undefined });
 
   expect(await getStatus("/api", "192.0.2.1", "mallory")).toBe(429);
   for (const ip of [...addresses, "198.51.100.200"]) {
@@ -92,7 +89,7 @@ it("says how many entries are left without a key, and gives none to a mistyped k
     code: 0,
     stdout: expect.stringMatching(/2 imported.* 1 skipped/),
   });
-  expect((await checkStrictly()).stdout).toContain("1 client with 300 credits");
+  expect((await checkStrictly()).stdout).toContain("keep KEY_SECRET_PREVIOUS");
 
   const [entry] = (await http("credits?inactive=true")).credits;
   expect(await http("import", { credits: [{ ...entry, key: "bbo" }] })).toMatchObject({

@@ -24,7 +24,10 @@ interface CallScope {
 }
 
 /** Waits until the isolate knows the groups and their clients. Returns true if the counter's rule has earlier groups. */
-export async function hasEarlierGroups({ handle }: Counter, ctx: WaitUntilContext): Promise<boolean> {
+export async function hasEarlierGroups(
+  { handle }: Pick<Counter, "handle">,
+  ctx: WaitUntilContext,
+): Promise<boolean> {
   const { limiter, index, rule } = handle;
   const { hub, groups, follower } = limiter;
   await hub.waitForFirstFrame(hub.firstFrame.join([rule], epochMs(Date.now())), ctx);

@@ -124,9 +124,9 @@ export async function fetchPage<Page>(
   source: ListSource,
   list: ListName,
   options: ListOptions,
-  inactive = false,
+  selection: EntrySelection = "active",
 ): Promise<Page> {
-  const { entries, cursor } = await fetchStoredPage(source, list, options, inactive ? "inactive" : "active");
+  const { entries, cursor } = await fetchStoredPage(source, list, options, selection);
   return { [list]: entries.map((entry) => toListEntry(source, entry)), cursor } as Page;
 }
 

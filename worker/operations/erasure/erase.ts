@@ -33,7 +33,7 @@ export async function eraseClient(
   await Promise.all(
     targets.flatMap(({ handle: { rule }, keys }) =>
       keys.map(async (key) => {
-        const account = await sendCommand(env, rule, key, { kind: "reset", forget: true });
+        const account = await sendCommand(env, key.rule, key, { kind: "reset", forget: true });
         if (account.found) {
           rules.add(rule.name);
         }

@@ -31,7 +31,7 @@ export async function forget(scope: Scope, call: Call, source: RuleSource): Prom
 
   const hasManyWindows = (await source.addAllWindows()).includes(call.rule);
   const handles = source.handles.filter(({ rule }) => belongsToRule(rule, call.rule));
-  const plan = planErasure(handles, resolveKeys);
+  const plan = await planErasure(handles, scope.background, resolveKeys);
   const found = await eraseClient(scope.env, plan);
 
   const complete = !isMisleading && !hasManyWindows && plan.omitted.length === 0;

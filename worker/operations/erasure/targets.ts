@@ -1,11 +1,13 @@
 /** Finds the counters that an erasure has to reach. */
-import { KeyHasher } from "../../../shared/keys/key.ts";
+import { getSecretId, KeyHasher } from "../../../shared/keys/key.ts";
 import type { ResolvedKey } from "../../../shared/rules/keys/supplied-key.ts";
 import { CANDIDATE_SUFFIX } from "../../../shared/rules/parsing/rule-variants.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { listEarlierSecrets } from "../../engine/earlier-secrets.ts";
 import { type NamedKey, parseKeyHash } from "../../engine/owners/named-key.ts";
+import type { WaitUntilContext } from "../../engine/owners/wait-until.ts";
 import type { RuleHandle } from "../../engine/rule-handle.ts";
+import { hasEarlierGroups } from "../commands/earlier-entries.ts";
 import { requireUsage } from "../reservation-usage.ts";
 
 /** The most calls that an erasure makes for windows. The Free plan allows a request 1,000 calls in all. */
@@ -15,8 +17,13 @@ const WINDOW_CALLS_MAX = 700;
 export interface ErasureTarget {
   readonly handle: RuleHandle;
   readonly resolved: readonly ResolvedKey[];
-  /** Those keys under the current and the earlier secrets. */
-  readonly keys: readonly NamedKey[];
+  /** Those keys in the rule's current group, and in its earlier ones. */
+  readonly keys: readonly StoredKey[];
+}
+
+export interface StoredKey extends NamedKey {
+  /** The rule, with the id and the number of owners that it had in the key's group. */
+  readonly rule: Rule;
 }
 
 export interface ErasurePlan {
@@ -29,12 +36,31 @@ export interface ErasurePlan {
 export const belongsToRule = ({ name, baseRuleName, isCandidate }: Rule, rule: string): boolean =>
   name === rule || baseRuleName === rule || (isCandidate === true && name === rule + CANDIDATE_SUFFIX);
 
-/** @param callsPerKey the calls that the erasure makes to the owner of each key */
-export function planErasure(
+/** Returns the earlier secrets under which owners may have data. Asking under the others would only cost calls. */
+async function listUsedSecrets(
   handles: readonly RuleHandle[],
+  ctx: WaitUntilContext,
+): Promise<readonly Uint32Array[]> {
+  const own = handles.filter(({ rule }) => rule.baseRuleName === undefined);
+  await Promise.all(own.map((handle) => hasEarlierGroups({ handle }, ctx)));
+
+  const used = own.flatMap((handle) => {
+    const { groups } = handle.limiter;
+    const secrets = [groups.previousSecret, ...groups.listEarlier(handle.index).map(({ secret }) => secret)];
+    return listEarlierSecrets(handle).filter((secret) => secrets.includes(secret));
+  });
+  // Each limiter has its own copy of a secret.
+  return [...new Map(used.map((secret) => [getSecretId(secret), secret])).values()];
+}
+
+/** @param callsPerKey the calls that the erasure makes to the owner of each key */
+export async function planErasure(
+  handles: readonly RuleHandle[],
+  ctx: WaitUntilContext,
   resolveKeys: (handle: RuleHandle) => readonly ResolvedKey[],
   callsPerKey: (rule: Rule) => number = () => 1,
-): ErasurePlan {
+): Promise<ErasurePlan> {
+  const secrets = await listUsedSecrets(handles, ctx);
   const targets: ErasureTarget[] = [];
   const omitted: string[] = [];
   let windowCalls = 0;
@@ -47,12 +73,17 @@ export function planErasure(
     }
 
     const resolved = resolveKeys(handle);
-    const hashers = [
-      hasher,
-      ...listEarlierSecrets(handle).map((secret) => new KeyHasher(secret, rule.version)),
+    const groups = [
+      ...handle.limiter.groups
+        .listEarlier(handle.index)
+        .map(({ version, owners, hasher }) => ({ hasher, rule: { ...rule, version, owners } })),
+      ...secrets.map((secret) => ({ hasher: new KeyHasher(secret, rule.version), rule, change })),
+      { hasher, rule, change },
     ];
-    const hashes = new Set(hashers.flatMap((one) => resolved.map(({ key }) => one.hash(key))));
-    const keys = Array.from(hashes, (hash) => ({ ...parseKeyHash(hash), change }));
+    const stored = groups.flatMap(({ hasher, ...group }) =>
+      resolved.map(({ key }) => ({ ...parseKeyHash(hasher.hash(key)), ...group })),
+    );
+    const keys = [...new Map(stored.map((key) => [key.hash, key])).values()];
 
     // A window also has an auditor, and four collectors if it records usage.
     if (rule.baseRuleName !== undefined) {

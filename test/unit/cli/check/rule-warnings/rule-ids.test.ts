@@ -77,9 +77,11 @@ it.each<[string, string, Files, boolean]>([
   expect(warnings.some(({ kind }) => kind === "unused-id")).toBe(isReported);
 });
 
-it("warns about an entry whose rule counts differently now", () => {
+it("advises keeping an entry whose rule counts differently now", () => {
   const vars = { RULES: { api: { ...API, owners: 64 } }, RULE_IDS: { api: buildId(API) } };
-  expect(getReport(createProject(vars)).warnings).toMatchObject([{ kind: "outdated-id" }]);
+  const { warnings, notes } = getReport(createProject(vars));
+  expect(warnings).toEqual([]);
+  expect(notes).toContainEqual(expect.stringMatching(/counts differently.*keep the entry/));
 });
 
 it("says when plans merge, and what to do if that time has passed", () => {
