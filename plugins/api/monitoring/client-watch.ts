@@ -5,9 +5,12 @@ import type { BanHints } from "../../../shared/protocol/status-query.ts";
 import { ClientChanges } from "../logic/client-changes.ts";
 import { ReadBudget } from "../logic/read-budget.ts";
 
-/** A client that sends all day would otherwise be read every second, and use up the Free plan's requests in two hours. */
-const READS_BURST = 24;
-const READ_REFILL_MS = 120_000;
+/**
+ * A client that sends all day would otherwise be read every second, and use up the Free plan's requests in two hours. The
+ * page opens a new stream every ten minutes, and each one starts with the whole burst.
+ */
+const READS_BURST = 8;
+const READ_REFILL_MS = 200_000;
 
 /** The wait after a failed read. */
 const RETRY_MS = 5_000;
