@@ -371,7 +371,7 @@ describeInBrowser("the dashboard of a deployed Worker", () => {
     );
     await page.fill("#token", PAGE_TOKEN);
     await page.keyboard.press("Enter");
-    await page.getByText("Reason: no reply. The dashboard tries again").waitFor();
+    await page.getByText("Reason: no reply. The dashboard keeps trying").waitFor();
     await page.getByRole("button", { name: "Export CSV" }).click();
     await waitForText(page.getByRole("alert"), "The export failed: no reply");
     await page.unrouteAll();

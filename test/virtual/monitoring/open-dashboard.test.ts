@@ -4,7 +4,7 @@ import { buildModel } from "../../../plugins/dashboard/page/model.ts";
 import { buildBars, RANGES, sumTraffic } from "../../../plugins/dashboard/page/traffic/traffic.ts";
 import { type OpenView, VirtualDashboard } from "../../../simulation/bill/dashboard.ts";
 import { deploy, MINUTE, SECOND } from "../support/deployment.ts";
-import { ADMIN_TOKEN, AS_ADMIN, callApi } from "../support/single-rule.ts";
+import { ADMIN_TOKEN, AS_ADMIN, callApi, fetchApi } from "../support/single-rule.ts";
 
 async function start(options: object = {}) {
   const site = await deploy({
@@ -60,7 +60,7 @@ describe("a view with data of its own", () => {
       env: { ADMIN_TOKEN },
     });
     const isolate = site.startIsolate();
-    const get = (route: string) => isolate.fetch(`/_onecount/v1/${route}`, AS_ADMIN);
+    const get = (route: string, body?: object) => fetchApi(isolate, route, body);
     const page = new VirtualDashboard(get, () => site.now, view);
     const watch = async (ms: number): Promise<void> => {
       for (const until = site.now + ms; site.now < until; ) {

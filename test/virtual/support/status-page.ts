@@ -45,7 +45,7 @@ export class StatusPage {
     const events = new EventStreamReader();
     const write = (text: string): void => {
       for (const data of events.read(text)) {
-        applyMessage(this.state, JSON.parse(data));
+        applyMessage(this.state, JSON.parse(data, reviveUnlimited));
       }
     };
 
