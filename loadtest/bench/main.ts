@@ -18,6 +18,7 @@ const BENCHMARKS: Readonly<Record<string, () => Promise<{ bench(context: Context
   "crowded-hub": () => import("./crowded-hub.ts"),
   botnet: () => import("./botnet.ts"),
   "network-bans": () => import("./network-bans.ts"),
+  "earlier-groups": () => import("./earlier-groups.ts"),
   "quota-calls": () => import("./quota-calls.ts"),
   waits: () => import("./waits.ts"),
   latency: () => import("./latency.ts"),

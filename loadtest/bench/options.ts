@@ -34,6 +34,8 @@ crowded-hub how many isolates one hub serves, with and without a dashboard, in v
 botnet      what up to a million bots do to the hubs and to other clients, in virtual time
 network-bans
             how the CPU time for adding network bans grows with their number
+earlier-groups
+            what entries under an earlier rule id cost the requests of other clients
 quota-calls the latency and the cost of charge, reserveAll and peek beside a plain Durable Object, in virtual time
 waits       how long requests wait under the README's rules on sites of three sizes, in virtual time
 latency     the latency that each limiter adds at four POPs, in running isolates
