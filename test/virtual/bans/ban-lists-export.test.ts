@@ -54,7 +54,7 @@ describe.each([
 });
 
 it.runIf(isFull)(
-  "keeps the entries of a reset rule as inactive ones, until they are imported again, erased or pruned",
+  "keeps the entries of a rule with other keys as inactive ones, until they are imported again, erased or pruned",
   async () => {
     await deployEmpty({ rules: { api: { ...RULE, owners: 2 } }, env: { KEY_DISPLAY: "plain" } });
     const entries = ["ann", "bob", "eve"].map((key) => ({ rule: "api", key, until: "forever" }));
@@ -64,7 +64,7 @@ it.runIf(isFull)(
     });
     const [{ version }] = (await api("rules")).body.rules;
 
-    await getSite().redeploy({ rules: { api: { ...RULE, window: "7d" } } });
+    await getSite().redeploy({ rules: { api: { ...RULE, ipv6_prefix: 48 } } });
     expect(await list("blocks", "")).toEqual([]);
     expect((await api("forget", { key: "ann" })).body.found.rules).toEqual(["api"]);
     const exported = (await cli("export", "--inactive", "--rule", "api")).stdout;

@@ -23,7 +23,7 @@ export type KeySecrets =
 export const getNamespaceSecret = (env: Env, exported: WorkerExports | undefined): string | undefined =>
   asNamespace<Env["KEY_OWNER"]>(env.KEY_OWNER ?? exported?.KeyOwner)
     ?.idFromName?.("onecount: the default KEY_SECRET")
-    .toString();
+    ?.toString();
 
 /**
  * Reads KEY_SECRET, KEY_SECRET_PREVIOUS and TRUSTED_PROXIES. Never rejects.
