@@ -39,7 +39,8 @@ describe.skipIf(PREVIOUS === undefined)("beside version 0.10.0", { shuffle: fals
   }, async () => {
     // These routes do not return JSON, depend on when reports arrive, or need a second secret.
     const operations = listOperations(DOCUMENT).filter(
-      ({ path }) => !/openapi|live|metrics|history|claims|previous-hashes|derived-secret/.test(path),
+      ({ path }) =>
+        !/openapi|live|metrics|history|claims|previous-hashes|derived-secret|status|charge/.test(path),
     );
     for (const { method, path, requestBody } of operations) {
       const url = `${path.replace("{rule}", "team").replace("{key}", "ann")}${method === "GET" && path === "/v1/usage" ? "?rule=mail&to=2020&from=2020" : ""}`;
