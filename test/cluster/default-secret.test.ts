@@ -1,4 +1,4 @@
-/** In workerd, a Worker of `onecount/core` derives a private secret, and keeps its clients' data when the secret changes. */
+/** In workerd, a Worker of `onecount/core` derives a private secret, and keeps its clients' data when the secret or a rule changes. */
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -24,9 +24,9 @@ const PROGRAM = `import { createLimiter } from "onecount/core";
     },
   });`;
 
-const createWorker = (secrets: object = {}, source = ROOT): WorkerSpec => ({
+const createWorker = (variables: object = {}, source = ROOT): WorkerSpec => ({
   code: importFromSource(source, PROGRAM),
-  variables: { RULES, ...secrets },
+  variables: { RULES, ...variables },
   classes: ["KeyOwner"],
   isBound: false,
 });
@@ -85,4 +85,26 @@ it("bans, credits and a long quota outlast the upgrade, a first KEY_SECRET and i
     await call(url, "block", "*", `198.51.100.${step}`, "7d");
     await call(url, "topUp", "api", `buyer ${step}`, 500, { carryOver: true, idempotencyKey: "payment" });
   }
+}, 120_000);
+
+it("a ban, an override and credits outlast an edit of their rules", async () => {
+  const storageFolder = await mkdtemp(join(tmpdir(), "onecount-storage-"));
+  let workers = await runWorkers({ site: createWorker() }, { storageFolder, bundles });
+  onTestFinished(async () => {
+    await workers.stop();
+    await rm(storageFolder, { recursive: true, force: true });
+  });
+  const purchase = ["topUp", "api", "ann", 500, { carryOver: true, idempotencyKey: "payment" }];
+  await call(workers.urls.site, "block", "pages", "203.0.113.66", "forever");
+  await call(workers.urls.site, "override", "pages", "203.0.113.67", 600, "forever");
+  await call(workers.urls.site, ...purchase);
+  await workers.stop();
+
+  const edited = { pages: { ...RULES.pages, window: "1h" }, api: { ...RULES.api, time_zone: "Europe/Berlin" } };
+  workers = await runWorkers({ site: createWorker({ RULES: edited }) }, { storageFolder, bundles });
+  const url = workers.urls.site;
+  expect((await call(url, "listBlocks")).blocks).toHaveLength(1);
+  expect((await fetch(`${url}/`, { headers: { "CF-Connecting-IP": "203.0.113.66" } })).status).toBe(429);
+  expect(await call(url, "peek", "pages", "203.0.113.67")).toMatchObject({ limit: 36_000 });
+  expect(await call(url, ...purchase)).toMatchObject({ duplicate: true, credits: 500 });
 }, 120_000);

@@ -362,6 +362,34 @@ it("a ban reaches the counters of plans and of other windows", async () => {
   expect((await fetch("/", { ip: "203.0.113.8", method: "POST" })).status).toBe(200);
 });
 
+it("a client that the hub's full list leaves out is still found", async () => {
+  const site = await deploy({ rules: { api: minute }, constants: { LIST_TAGS_MAX: 2 } });
+  const keys = ["ann", "bob", "cy", "dan"];
+  for (const key of keys) {
+    await site.startIsolate().limiter.block("api", key, "forever");
+  }
+  await site.advance(SECOND);
+  await site.redeploy({ rules: { api: { ...minute, window: "1h" } } });
+
+  const { limiter } = site.startIsolate();
+  const results = await Promise.all([...keys, "eve"].map((key) => limiter.limit("api", key)));
+  expect(results.map(({ success }) => success)).toEqual([false, false, false, false, true]);
+});
+
+it("an erasure reaches a version that is still in use", async () => {
+  const { site, code, keep, isAllowed } = await start(fixed);
+  const old = keep();
+  await old.code("block", "api", "ann", "forever");
+  await old.code("topUp", "api", "ann", 5);
+  await site.redeployWorkers({ rules: { api: { ...fixed, window: "2h" } } });
+  await isAllowed("ann");
+  await code("forget", "api", "ann");
+
+  for (const version of [old, { code }]) {
+    expect(await version.code("peek", "api", "ann")).toMatchObject({ success: true, remaining: 10 });
+  }
+});
+
 describe("in an outage", () => {
   it.each(["closed", "local"] as const)(
     'a new isolate without its hub finds a ban under "%s"',

@@ -4,6 +4,7 @@
  */
 
 import type { Env } from "../../../platform/env.ts";
+import { withTimeout } from "../../../platform/timer.ts";
 import { getNominalWindow } from "../../../shared/owner/entries/override-rate.ts";
 import { type CommandAction, isPurchase } from "../../../shared/protocol/commands.ts";
 import type { AccountAddress } from "../../../shared/protocol/entries.ts";
@@ -15,6 +16,8 @@ import { openAccount, type RemoteAccount } from "../../engine/entries/remote-acc
 import type { callOwner } from "../../engine/owners/command.ts";
 import type { WaitUntilContext } from "../../engine/owners/wait-until.ts";
 import type { Counter } from "../counter.ts";
+
+const BAN_WAIT_MS = 1_000;
 
 type Reply = Awaited<ReturnType<typeof callOwner>>;
 
@@ -71,6 +74,16 @@ function getReplacedEntry(action: CommandAction): "ban" | "override" | undefined
   return liftsBan || (action.kind === "block" && !action.keepsLonger) ? "ban" : undefined;
 }
 
+/** A ban waits only to learn whether a longer one stays. */
+async function waitBriefly<Item>(
+  following: Promise<readonly Item[]>,
+  ctx: WaitUntilContext,
+): Promise<readonly Item[]> {
+  const settled = following.catch(() => []);
+  ctx.waitUntil(settled);
+  return (await withTimeout(settled, BAN_WAIT_MS)) ?? [];
+}
+
 /** @param send sends the command to the counter's own account */
 export async function sendToAllGroups(
   scope: CallScope,
@@ -79,6 +92,11 @@ export async function sendToAllGroups(
   send: () => Promise<Reply>,
 ): Promise<Reply> {
   const entry = getReplacedEntry(action);
+  // An idle isolate may not know of a new group. That would repeat a purchase, or leave a ban there.
+  if (entry !== undefined || isPurchase(action)) {
+    await counter.handle.limiter.catchUp(scope.background);
+  }
+
   // A ban is too urgent to depend on other owners. Of it and an earlier one, the longer one applies anyway.
   const isUrgent = action.kind === "block" && entry === undefined;
   const hasGroups = isUrgent
@@ -97,7 +115,7 @@ export async function sendToAllGroups(
 
   const hasKey = (action.kind === "adjust" || action.kind === "charge") && action.id !== undefined;
   const following = followCounter(counter, scope.background, hasKey);
-  const earlier = await (isUrgent ? following.catch(() => []) : following);
+  const earlier = isUrgent ? await waitBriefly(following, scope.background) : await following;
   for (const [address, { hasAccount, isOld }] of earlier) {
     const mayHaveKey = hasKey && hasAccount && (action.kind === "charge" || (isOld && isPurchase(action)));
     if (mayHaveKey && (await knowsKey(open(address), action))) {
