@@ -159,7 +159,7 @@ export function selectEarlierGroups(
           secret,
           keyId,
           isListed: listed !== undefined || isAssumed,
-          isBase: named !== undefined || counters.length === 1,
+          isBase: named !== undefined || versions.size === counters.length + 1,
           usedUntil,
           idleAt,
           unlistedUntil: used.length > 0 ? getLastUse(used, now) + windowMs : 0,

@@ -27,7 +27,7 @@ const PROGRAM = `
 const [CUSTOMER, PRO_CUSTOMER, BANNED, ATTACKER] = ["192.0.2.1", "192.0.2.2", "192.0.2.3", "192.0.2.4"];
 
 it.skipIf(PREVIOUS === undefined)(
-  "its bans and counters still apply, but only with the entries in RULE_IDS",
+  "its manual bans still apply, and with the entries in RULE_IDS its counters do too",
   async () => {
     const storageFolder = await mkdtemp(join(tmpdir(), "onecount-storage-"));
     const bundles = new Map<string, Buffer>();
@@ -82,7 +82,7 @@ it.skipIf(PREVIOUS === undefined)(
     const { RULES, RULE_IDS } = convertList(LIST, PROGRAM);
 
     await deploy(ROOT, { RULES });
-    expect(await readRemaining()).toEqual({ customer: 5, proCustomer: 8, banned: 5, attacker: 1 });
+    expect(await readRemaining()).toEqual({ customer: 5, proCustomer: 8, banned: 0, attacker: 1 });
 
     await deploy(ROOT, { RULES, RULE_IDS });
     expect(await readRemaining()).toEqual({ customer: 2, proCustomer: 4, banned: 0, attacker: 0 });

@@ -100,7 +100,10 @@ it("a ban, an override and credits outlast an edit of their rules", async () => 
   await call(workers.urls.site, ...purchase);
   await workers.stop();
 
-  const edited = { pages: { ...RULES.pages, window: "1h" }, api: { ...RULES.api, time_zone: "Europe/Berlin" } };
+  const edited = {
+    pages: { ...RULES.pages, window: "1h" },
+    api: { ...RULES.api, time_zone: "Europe/Berlin" },
+  };
   workers = await runWorkers({ site: createWorker({ RULES: edited }) }, { storageFolder, bundles });
   const url = workers.urls.site;
   expect((await call(url, "listBlocks")).blocks).toHaveLength(1);

@@ -43,6 +43,12 @@ export class GroupStore {
   /** Each connection needs the row, and a read is slow beside a hub's large rows. */
   #row: Row | undefined;
   #list: FullList | undefined;
+  /**
+   * A hub without a record cannot tell a new site from an upgraded one that has never used this region. It assumes that the
+   * earlier secrets were in use. Where hubs of version 0.10.0 have recorded secrets, it does so only until the others have
+   * replied.
+   */
+  #unsure: { readonly assumed: readonly RuleUse[]; readonly own: readonly RuleUse[] } | undefined;
   /** The groups from which `#list` was built. */
   #sources: readonly (readonly ListedGroup[])[] = [];
   /** When each combination of rules and secret was last recorded. */
@@ -71,17 +77,41 @@ export class GroupStore {
     }
 
     const own = text === null ? [createSecretUse(secretId)] : decodeUses(text, secretId);
-    // A hub without a record cannot tell a new site from one that has run version 0.10.0.
-    const mayBeUpgrade =
-      !this.#recordsAll && this.#readRow().length === 0 && own.some(({ unlistedMs }) => unlistedMs > 0);
-    const assumed = mayBeUpgrade ? query.getAll("earlier").map((id) => createSecretUse(id, now)) : [];
+    const hasNoRecord = before.length === 0 || this.isUnsure;
+    const needsRecord = hasNoRecord && own.some(({ unlistedMs }) => unlistedMs > 0);
+    const assumed = needsRecord ? query.getAll("earlier").map((id) => createSecretUse(id, now)) : [];
+    if (assumed.length > 0 && this.#recordsAll) {
+      this.#unsure = {
+        assumed,
+        own: [...new Map([...(this.#unsure?.own ?? []), ...own].map((use) => [use.version, use])).values()],
+      };
+      this.#list = undefined;
+      return [];
+    }
+
     const uses = this.add([...assumed, ...own], now);
     this.#checkedAt.set(name, now);
-
     // What this hub assumes, the others assume too.
     return assumed.length === 0 && isWorthSending(before, uses, this.#lists.groups)
       ? uses.filter(isTracked)
       : [];
+  }
+
+  get isUnsure(): boolean {
+    return this.#unsure !== undefined;
+  }
+
+  /** Replaces the assumption with the other hubs' records. It stays if one of them is missing. Returns the uses that they need. */
+  settle(replies: readonly (GroupList | undefined)[], now: number): readonly RuleUse[] {
+    const { assumed = [], own = [] } = this.#unsure ?? {};
+    this.#unsure = undefined;
+    this.#list = undefined;
+    const known = replies.flatMap((reply) => reply?.uses ?? assumed);
+    const uses = this.add(
+      [...known.map((use) => ({ ...use, usedUntil: use.usedUntil ?? now })), ...own],
+      now,
+    );
+    return uses.filter(isTracked);
   }
 
   /** Returns all uses. */
@@ -113,7 +143,7 @@ export class GroupStore {
     if (this.#list === undefined || sources.some((source, index) => source !== this.#sources[index])) {
       this.#sources = sources;
       const groups = sources.flat();
-      const uses = this.#readRow().flatMap(({ uses = [] }) => uses);
+      const uses = [...this.#readRow().flatMap(({ uses = [] }) => uses), ...(this.#unsure?.assumed ?? [])];
       this.#checkedAt.clear();
       this.#list = { id: hashVersion(JSON.stringify([groups, uses])), groups, uses };
     }

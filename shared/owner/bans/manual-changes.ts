@@ -19,6 +19,7 @@ export function forgetClient(account: Account, now: EpochMs): void {
   account.transfers = undefined;
   account.idempotency = undefined;
   account.links = undefined;
+  account.carried = undefined;
 }
 
 /** Clears the usage and the reservations that hold no credits, and lifts an automatic ban. A manual ban stays. */

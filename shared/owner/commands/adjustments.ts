@@ -164,7 +164,7 @@ export function hasOnlySetCount(account: Account, count: number, now: EpochMs): 
 export function clearUsage(account: Account, now: EpochMs): void {
   account.slots.length = 0;
   account.setCount = undefined;
-  account.carried = undefined;
+  account.carried = account.carried && { ...account.carried, amount: 0 };
   account.forgivenUntil = epochMs(now + 1);
   account.pardonedUntil = NEVER;
   for (const record of account.leases.all.values()) {

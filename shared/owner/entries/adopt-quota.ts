@@ -6,12 +6,12 @@ import type { SharedEntries, SharedUsage } from "../../protocol/entries.ts";
 import { hashVersion } from "../../rules/ids/rule-versions.ts";
 import { LIMIT_MAX } from "../../rules/parsing/rule-schema.ts";
 import type { Spending } from "../../spending.ts";
-import type { EpochMs } from "../../time.ts";
+import { type EpochMs, later } from "../../time.ts";
 import type { Account, IdempotencyRecord } from "../account.ts";
 import { applyRaisedLimit, applyTopUp } from "../commands/adjustments.ts";
 import { getMovedId, listRecords } from "../commands/idempotency.ts";
 import { moveCreditPeriodEnd } from "../credits/credits.ts";
-import { addCarriedUsage } from "../quota/carried-usage.ts";
+import { addCarriedUsage, carry } from "../quota/carried-usage.ts";
 import { getPeriodEnd, getUsedQuota } from "../quota/quota.ts";
 import { ADOPTED_COUNT, ADOPTED_SUM, ADOPTED_TOP_UP, listNotes, readAmount, writeRecords } from "./notes.ts";
 import { getTopUpId } from "./share.ts";
@@ -58,7 +58,12 @@ function listNewestUsage({ policy }: Account, { log }: SharedUsage, cost: number
 }
 
 /** Call this before `adoptKeys`. */
-export function adoptTopUps(account: Account, { topUps, keys }: SharedEntries, now: EpochMs): void {
+export function adoptTopUps(
+  account: Account,
+  { entries, source }: ActionByKind<"adopt">,
+  now: EpochMs,
+): void {
+  const { topUps, keys } = entries;
   const parts = topUps.filter(({ id, until }) => until > now && id !== getTopUpId(account.key, until));
   const added = parts
     .map((part) => ({ ...part, added: part.amount - readAmount(account, part.id, now) }))
@@ -88,6 +93,9 @@ export function adoptTopUps(account: Account, { topUps, keys }: SharedEntries, n
   if (amount > 0) {
     applyTopUp(account, amount, now);
     applyRaisedLimit(account, now);
+  }
+  if (amount > 0 && source.version === account.policy.version) {
+    carry(account, { amount: 0, topUp: amount }, added.map(({ until }) => until).reduce(later), now);
   }
 }
 

@@ -85,7 +85,6 @@ export function adoptEntries(account: Account, adoption: Adoption, now: EpochMs)
   const ban = getManualBan(account, now);
   const mergedBan = mergeEntry(account, "ban", [ban, entries.ban], adoption, now);
   account.manualBan = mergedBan && isFinal ? omitOrigin(mergedBan) : mergedBan;
-  adoptAutoBan(account, entries, now);
 
   const arriving = entries.override && scaleOverride(entries.override, account.policy);
   const override = mergeEntry(
@@ -105,8 +104,10 @@ export function adoptEntries(account: Account, adoption: Adoption, now: EpochMs)
   }
 
   adoptUsage(account, adoption, now);
-  adoptTopUps(account, entries, now);
+  adoptTopUps(account, adoption, now);
   adoptKeys(account, entries, now);
+  // This comes last, because a higher limit lifts an automatic ban. The client has earned this one under that limit.
+  adoptAutoBan(account, entries, now);
 }
 
 /** The entry keeps the fields of its stamp that name this account's group. */

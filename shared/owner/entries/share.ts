@@ -6,6 +6,7 @@ import { hashVersion } from "../../rules/ids/rule-versions.ts";
 import type { EpochMs } from "../../time.ts";
 import type { Account, IdempotencyRecord, ManualBan, Override, StoredRecord } from "../account.ts";
 import { applyOverride } from "../bans/manual-changes.ts";
+import { getManualState } from "../bans/manual-state.ts";
 import { listRecords } from "../commands/idempotency.ts";
 import { getTopUpExpiry, getUsedQuota, projectAccount } from "../quota/quota.ts";
 import {
@@ -126,4 +127,6 @@ export function handOver(
     deleteNote(account, id);
   }
   account.links = undefined;
+  // No erasure can find the account once it has left the lists.
+  account.label = getManualState(account, now) && account.label;
 }

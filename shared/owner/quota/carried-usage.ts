@@ -2,7 +2,7 @@
  * Usage that a client has brought along from its account under another secret. It has been paid for there.
  *
  * The start of a fixed window can depend on the key's hash, so the two accounts' windows may end at different times. The usage
- * then counts in this account's windows until that of the other account ends.
+ * and the top-ups then count in this account's windows until that of the other account ends.
  */
 import { ALGORITHMS } from "../../algorithms/table.ts";
 import { type Spending, sumCosts } from "../../spending.ts";
@@ -26,8 +26,24 @@ export function addCarriedUsage(
   account.grantRun = undefined;
   acceptCounter(account, false);
 
-  if (ALGORITHMS[quota.algorithm].hasFixedWindows && until !== getPeriodEnd(quota, now)) {
-    account.carried = { amount: (account.carried?.amount ?? 0) + sumCosts(parts), at: now, until };
+  carry(account, { amount: sumCosts(parts), topUp: 0 }, until, now);
+}
+
+/** Notes what has been added to the current window, if that ends at another time. */
+export function carry(
+  account: Account,
+  added: { amount: number; topUp: number },
+  until: EpochMs,
+  now: EpochMs,
+): void {
+  const { policy, carried = { amount: 0, topUp: 0 } } = account;
+  if (ALGORITHMS[policy.algorithm].hasFixedWindows && until !== getPeriodEnd(policy, now)) {
+    account.carried = {
+      amount: carried.amount + added.amount,
+      topUp: carried.topUp + added.topUp,
+      at: now,
+      until,
+    };
   }
 }
 
@@ -41,7 +57,10 @@ export function advanceCarriedUsage(account: Account, now: EpochMs): void {
 
   account.carried = undefined;
   if (carried.until > now) {
-    addCarriedUsage(account, [{ at: now, cost: carried.amount }], carried.until, now);
+    const { amount, topUp, until } = carried;
+    account.topUp = topUp > 0 ? { amount: topUp, at: now } : undefined;
+    addCarriedUsage(account, amount > 0 ? [{ at: now, cost: amount }] : [], until, now);
+    carry(account, { amount: 0, topUp }, until, now);
   } else if (isInWindow) {
     account.slots = [...account.slots];
     refundUsage(account.slots, carried.amount, policy);

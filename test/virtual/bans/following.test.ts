@@ -167,6 +167,20 @@ describe("a count", () => {
     }
   });
 
+  it("keeps its top-up until both end, if the new window ends sooner or later", async () => {
+    const rule = { ...month, window: "30d", algorithm: "fixed-window" } as const;
+    for (const key of ["ann", "bob", "eve", "joe"]) {
+      const { site, code, edit } = await start(rule);
+      await code("topUp", "api", key, 1_000);
+      const { reset } = await code("limit", "api", key, { cost: 600 });
+      await edit(rule, ROTATED);
+
+      expect((await code("peek", "api", key)).remaining).toBe(500);
+      await site.advanceTo(reset - MINUTE);
+      expect((await code("peek", "api", key)).remaining).toBe(500);
+    }
+  });
+
   it("does not return after a reset", async () => {
     const { code, edit } = await start(month);
     await code("limit", "api", "ann", { cost: 70 });
@@ -205,13 +219,47 @@ describe("a count", () => {
   });
 });
 
-it("an automatic ban follows a new secret", async () => {
-  const rule = { ...minute, limit: 3, block_for: "1d" } as const;
-  const { site, edit, countAllowed, isAllowed } = await start(rule);
-  await countAllowed("api", "ann", 4);
+it.each([
+  ["nothing", ["peek", "api", "ann"]],
+  ["an override", ["override", "api", "ann", 5, "forever"]],
+  ["a top-up", ["topUp", "api", "ann", 2]],
+  ["credits", ["topUp", "api", "ann", 2, { carryOver: true }]],
+])("an automatic ban follows a new secret, together with %s", async (_, call) => {
+  const rule = { ...fixed, limit: 3, block_for: "1d" } as const;
+  const { site, code, edit, isAllowed } = await start(rule);
+  await code(...call);
+  await code("limit", "api", "ann", { cost: 3 });
+  await code("limit", "api", "ann", { cost: 3 });
   await edit(rule, ROTATED);
-  await site.advance(HOUR);
+
   expect([await isAllowed("ann"), await isAllowed("bob")]).toEqual([false, true]);
+  await site.advance(2 * HOUR);
+  expect(await isAllowed("ann")).toBe(false);
+});
+
+it("a ban by the hash that a list shows reaches the client", async () => {
+  const { code, edit, isAllowed } = await start(minute);
+  await code("override", "api", "ann", 20, "forever");
+  await edit({ ...minute, window: "1h" });
+  const [{ hash }] = (await code("listOverrides")).overrides;
+  await code("block", "api", hash, "1d", { by: "hash" });
+  expect([await isAllowed("ann"), await isAllowed("bob")]).toEqual([false, true]);
+});
+
+it("a top-up reaches the counters of plans once", async () => {
+  const rule = { ...month, limits: { by: "method", POST: 50 } } as const;
+  const { code, edit } = await start(rule);
+  await code("override", "api", "bob", 1, "forever");
+  await code("topUp", "api", "ann", 5);
+  const getLimits = async () => [
+    (await code("peek", "api", "ann")).limit,
+    (await code("peek", "api", "ann", { plan: "POST" })).limit,
+  ];
+
+  await edit({ ...rule, owners: 2 });
+  expect(await getLimits()).toEqual([105, 55]);
+  await edit({ ...rule, owners: 2 }, ROTATED);
+  expect(await getLimits()).toEqual([105, 55]);
 });
 
 describe("beside a version that is still in use", () => {
@@ -417,7 +465,7 @@ describe("in an outage", () => {
     async (on_failure, success) => {
       const { site, code, edit, isAllowed } = await start({ ...minute, on_failure });
       await code("override", "api", "ann", 20, "forever");
-      const [name] = site.objects("owner").map((owner) => owner.name);
+      const [name = ""] = site.objects("owner").map((owner) => owner.name);
       await edit({ ...minute, on_failure, window: "1h" });
       const heal = site.network.cut({ to: name });
 

@@ -51,17 +51,25 @@ describe.skipIf(PREVIOUS === undefined)("beside version 0.10.0", () => {
   it.each([
     ["the objects of onecount", { worker: core.worker }, "api"],
     ["onecount/core", core, undefined],
-  ] as const)("a new site with %s makes no more calls, and writes no more rows", async (_, preset, rule) => {
-    const options = {
-      ...preset,
-      rules: rule ? { pages, api } : { pages },
-      env: { KEY_SECRET: undefined },
-    } as never as object;
-    const released = await measure(await deploy({ ...options, source: PREVIOUS }), rule);
-    const { calls, rows } = await measure(await deploy(options), rule);
-    expect(calls).toBeLessThanOrEqual(released.calls);
-    expect(rows).toBeLessThanOrEqual(released.rows);
-  });
+  ] as const)(
+    "a new site with %s writes no more rows, and makes no more calls once its hubs have started",
+    async (_, preset, rule) => {
+      const options = {
+        ...preset,
+        rules: rule ? { pages, api } : { pages },
+        env: { KEY_SECRET: undefined },
+      } as never as object;
+      const [oldSite, site] = [await deploy({ ...options, source: PREVIOUS }), await deploy(options)];
+
+      // Under a long window, each of the two hubs asks the eight others once whether the site is new. Its first isolate asks
+      // the earlier owner meanwhile, and so has to ask its own again.
+      for (const extraCalls of [rule ? 2 * (8 + 2) : 0, 0]) {
+        const [released, { calls, rows }] = [await measure(oldSite, rule), await measure(site, rule)];
+        expect(calls).toBeLessThanOrEqual(released.calls + extraCalls);
+        expect(rows).toBeLessThanOrEqual(released.rows);
+      }
+    },
+  );
 
   it("nor does an upgraded site, once its earlier groups are gone", async () => {
     const costs = [];

@@ -40,7 +40,9 @@ function selectEntries({ entries }: SharedAccount, target: Target, options: Foll
   const { rule } = target;
   const { override, usage, autoBan, calendar, topUps } = entries;
   const isSameRule = rule.version === options.source.address.version;
-  const isCounterpart = isSameRule || (options.isBase && target === options.targets[0]);
+  // A top-up is bought for every counter of a rule, so each takes it from one source.
+  const isEdited = options.targets.every(({ address }) => address.version !== options.source.address.version);
+  const isCounterpart = isSameRule || (options.isBase && isEdited);
   const fits = override?.rate ? carriesOver(override.rate, rule.atOnce === true) : isSameRule;
   return {
     ...entries,

@@ -98,7 +98,7 @@ export async function sendToAllGroups(
   }
 
   // A ban is too urgent to depend on other owners. Of it and an earlier one, the longer one applies anyway.
-  const isUrgent = action.kind === "block" && entry === undefined;
+  const isUrgent = action.kind === "block" && entry === undefined && !counter.byHash;
   const hasGroups = isUrgent
     ? counter.handle.limiter.follower.hasGroups([counter.handle.index])
     : await hasEarlierGroups(counter, scope.background);
@@ -128,10 +128,13 @@ export async function sendToAllGroups(
 
   const reply = await send();
   const holders = earlier.filter(([, { entries }]) => entries.ban ?? entries.autoBan ?? entries.override);
-  if (entry !== undefined && holders.length > 0) {
+  // An owner of version 0.10.0 keeps no notes, so it would adopt the automatic ban again that a reset has lifted.
+  const hasOldAutoBan = holders.some(([, { isOld, entries }]) => isOld && entries.autoBan && !entries.ban);
+  const changed = entry ?? (action.kind === "reset" && hasOldAutoBan ? "ban" : undefined);
+  if (changed !== undefined && holders.length > 0) {
     await mirrorFrom(
       own,
-      entry,
+      changed,
       holders.map(([address]) => address),
       open,
     );

@@ -1,14 +1,14 @@
 /** Checks the steps by which entries follow a client, in every order and with a failure at each call. */
 import { expect, it } from "vitest";
-import { FOREVER } from "../../../../shared/forever.ts";
-import { sumLots } from "../../../../shared/owner/credits/balance.ts";
-import type { CommandAction } from "../../../../shared/protocol/commands.ts";
-import type { AccountAddress } from "../../../../shared/protocol/entries.ts";
-import { parseRuleTable } from "../../../../shared/rules/rule.ts";
-import { epochMs } from "../../../../shared/time.ts";
-import { mirrorFrom } from "../../../../worker/engine/entries/entry-commands.ts";
-import { followClient } from "../../../../worker/engine/entries/follow-client.ts";
-import { explore, NOW, type Open, type Owners, type World } from "./explore.ts";
+import { FOREVER } from "../../../shared/forever.ts";
+import { sumLots } from "../../../shared/owner/credits/balance.ts";
+import type { CommandAction } from "../../../shared/protocol/commands.ts";
+import type { AccountAddress } from "../../../shared/protocol/entries.ts";
+import { parseRuleTable } from "../../../shared/rules/rule.ts";
+import { epochMs } from "../../../shared/time.ts";
+import { mirrorFrom } from "../../../worker/engine/entries/entry-commands.ts";
+import { followClient } from "../../../worker/engine/entries/follow-client.ts";
+import { explore, NOW, type Open, type Owners, type World } from "./orders/explore.ts";
 
 const rules = ["day", "week", "month"].flatMap(
   (window) => parseRuleTable({ api: { limit: 100, window } }).rules,
@@ -153,8 +153,7 @@ const WORLDS: Record<string, Omit<World, "rules" | "addresses">> = {
   },
 };
 
-it.each(Object.entries(WORLDS))("%s", async (name, world) => {
+it.each(Object.entries(WORLDS))("%s", async (_, world) => {
   const states = await explore({ rules, addresses: [...addresses, A2], ...world });
-  console.log(name, states);
   expect(states).toBeGreaterThan(20);
 });

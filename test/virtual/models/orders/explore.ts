@@ -8,7 +8,7 @@ import { buildLimitFields } from "../../../../shared/rules/policy.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
 import { getWindowAlignment } from "../../../../shared/rules/window-alignment.ts";
 import { type EpochMs, epochMs } from "../../../../shared/time.ts";
-import type { RemoteAccount } from "../../../../worker/engine/entries/remote-account.ts";
+import type { RemoteAccount, SharedAccount } from "../../../../worker/engine/entries/remote-account.ts";
 
 export const NOW = epochMs(Date.UTC(2027, 0, 5));
 
@@ -20,7 +20,7 @@ interface Stored {
   readonly now: EpochMs;
 }
 
-type Reply = Required<Pick<Awaited<ReturnType<RemoteAccount["call"]>>, "result" | "entries" | "transfer">>;
+type Reply = SharedAccount;
 
 /** Each call loads the account from its row, as after a restart. */
 function execute(
