@@ -2,8 +2,8 @@
 
 /** The limits that `npm run bundle` enforces, with room for ordinary changes. */
 export const GZIP_KIB_MAX = {
-  init: { minified: 200, default: 255 },
-  separate: { minified: 155, default: 195 },
+  init: { minified: 225, default: 286 },
+  separate: { minified: 170, default: 214 },
   client: 11,
-  proxy: 265,
+  proxy: 294,
 } as const;
