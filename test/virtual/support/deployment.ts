@@ -244,8 +244,9 @@ export class Deployment<W = DefaultWorker> {
 
   #createEnv({ env, hasHubClass }: Version<unknown>): Scope["env"] {
     const { KEY_SECRET, KEY_OWNER } = this.platform.env;
-    // As on Cloudflare, each namespace has its own ids. A hub compares its id, which is its name here, with those of the regions.
-    const idFromName = (name: string): string => (getRole(name) === "hub" ? name : `${this.#seed} ${name}`);
+    // An object's id is its name here. As on Cloudflare, the id from which the secret is derived differs between namespaces.
+    const idFromName = (name: string): string =>
+      name.includes("KEY_SECRET") ? `${this.#seed} ${name}` : name;
     const namespace = { ...KEY_OWNER, idFromName, jurisdiction: () => namespace };
     return { KEY_SECRET, KEY_OWNER: namespace, ...(hasHubClass && { REGION_HUB: namespace }), ...env };
   }
