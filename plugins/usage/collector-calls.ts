@@ -2,6 +2,7 @@
 import type { Env } from "../../platform/env.ts";
 import type { CollectorMethods } from "../../platform/object-methods.ts";
 import { withTimeout } from "../../platform/timer.ts";
+import type { FinalUsage } from "../../shared/protocol/usage-query.ts";
 import { type DurationMs, durationMs } from "../../shared/time.ts";
 import { COLLECTOR_REGIONS, COLLECTORS, type CollectorId, getCollectorName } from "./logic/collectors.ts";
 import { type AckedSeqs, parseUsageAck, type UsagePart } from "./logic/parts.ts";
@@ -21,8 +22,31 @@ export function getCollector({ KEY_OWNER }: CollectorEnv, log: string, id: Colle
     used: (parts) => stub.used(parts, name),
     usage: (query) => stub.usage(query, name),
     storeHeldUsage: (snapshots) => stub.storeHeldUsage(snapshots, name),
-    finalUsage: (keys, ends, proposed) => stub.finalUsage(keys, ends, proposed, name),
+    finalUsage: (key, ends, proposed, _, earlierKeys) =>
+      stub.finalUsage(key, ends, proposed, name, earlierKeys),
   };
+}
+
+/**
+ * Returns a client's final usage under all its keys. One collector decides, so that two callers cannot get different results.
+ * @param keys the key under the current secret, and then those under earlier secrets
+ */
+export async function fetchFinalUsage(
+  env: CollectorEnv,
+  log: string,
+  [key = "", ...earlierKeys]: readonly string[],
+  ends: readonly number[],
+  proposed?: FinalUsage,
+): Promise<readonly FinalUsage[]> {
+  const collector = getCollector(env, log, "a");
+  const reply = await collector.finalUsage(key, ends, proposed, undefined, earlierKeys);
+  if ("results" in reply) {
+    return reply.results;
+  }
+
+  // A collector of version 0.10.0 reads one key at a time.
+  const earlier = await Promise.all(earlierKeys.map((other) => fetchFinalUsage(env, log, [other], ends)));
+  return [...reply, ...earlier.flat()];
 }
 
 /**
