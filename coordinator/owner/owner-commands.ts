@@ -191,8 +191,11 @@ export class OwnerCommands {
     const reply = this.#completeReply(effects.reply, command, findings, now);
     const setsEntry = "result" in reply && setsListEntry(action);
     // A command that changes nothing is announced too, so that repeating it repairs the hubs' lists.
+    // So is the inspection of an override, which the hubs of early versions did not list.
+    const relistsOverride =
+      isInspection(action) && findings === undefined && "result" in reply && reply.result.override !== null;
     const announcements =
-      setsEntry && effects.announcements.length === 0
+      (setsEntry || relistsOverride) && effects.announcements.length === 0
         ? [this.#store.accounts.buildSurvey(command, now)]
         : effects.announcements;
 
@@ -209,7 +212,8 @@ export class OwnerCommands {
     const liftsBan = isReleaseAction(action) || action.kind === "unban";
     const listed = setsEntry || liftsBan || isEntryAction(action) ? command : undefined;
     const sent = announcements.length > 0 && this.#announceCommand(announcements, listed);
-    const skipsWait = !sent || action.kind === "block" || action.kind === "adopt" || isCreditMark(action);
+    const skipsWait =
+      !sent || relistsOverride || action.kind === "block" || action.kind === "adopt" || isCreditMark(action);
     const isDelivered = skipsWait || (await waitForDelivery(sent));
 
     // Only an inspection and a lifted ban return the client's links.
