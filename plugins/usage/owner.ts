@@ -136,7 +136,8 @@ export class UsageOwner implements OwnerExtension {
       // In shadow mode a caller also runs without a slot.
       const slot = turn?.state === "held" ? account.leases.queue.find(action.ticket) : undefined;
       const expiresAt = action.slotUsage && after(slot?.heldAt ?? now, (slot ?? action).holdMs);
-      account.pluginData = usage && addReservation(usage, action, now, expiresAt);
+      const recorded = { ...action, cost: target.cost ?? action.cost };
+      account.pluginData = usage && addReservation(usage, recorded, now, expiresAt);
       return usage && turn && action.slotUsage ? { ...result, turn: { ...turn, isRecorded: true } } : result;
     }
     const usage = getUsage(account);

@@ -10,7 +10,13 @@ import { stampSchema } from "./manual-state.ts";
 import { policySchema } from "./policy.ts";
 import { transferStepSchema } from "./transfer.ts";
 
-const usageTarget = v.object({ rule: v.string(), key: hex(16), shadow: v.boolean() });
+const usageTarget = v.object({
+  rule: v.string(),
+  key: hex(16),
+  shadow: v.boolean(),
+  /** Is recorded instead of a reserved cost that exceeds every limit, as that of an upload above `cost.max` does. */
+  cost: v.optional(positive),
+});
 
 const actionSchema = v.union([
   /**

@@ -86,4 +86,13 @@ describe.each(SETUPS)("%s", (setup) => {
     await site.advance(MINUTE);
     expect(await isolate.limiter.usage("bytes", "ann")).toMatchObject(usage);
   });
+
+  it("records no more than max for a reservation in shadow mode", async () => {
+    const { site, isolate } = await start({ mode: "shadow" });
+    const request = isolate.createRequest("/", createUpload(5 * MAX));
+    const { receipt = "" } = await isolate.limiter.reserve("bytes", "ann", { request });
+    await isolate.limiter.settle(receipt);
+    await site.advance(MINUTE);
+    expect(await isolate.limiter.usage("bytes", "ann")).toMatchObject({ allowed: MAX, rejected: 0 });
+  });
 });
