@@ -12,6 +12,7 @@ import {
   LOCAL_TOKEN,
   startCluster,
 } from "../../loadtest/cluster/cluster.ts";
+import { callApi } from "../cluster/api-client.ts";
 import { isFull } from "../length.ts";
 import {
   type Appearance,
@@ -403,13 +404,16 @@ describeInBrowser("bans and overrides", CONCURRENT, () => {
     await page.getByText("No bans").waitFor();
     await test.expect.poll(() => send(cluster, ["TYO"], "/", SCRAPER), { timeout: 60_000 }).toEqual([200]);
 
-    // An exemption is an override with the highest possible limit.
+    // An exemption is an override with the limit "unlimited".
     await search(page, SCRAPER, /: allowed/);
     await act(page, "Reset counter", (form) =>
       form.getByLabel("Afterwards").selectOption("No limit for 1 hour"),
     );
     await waitForText(getCell(page.locator("#overrides tbody tr"), "Limit"), "No limit");
     await waitForText(getFact(page, "Limit"), "No limit");
+    expect((await callApi(cluster, "GET", "/v1/overrides")).body).toMatchObject({
+      overrides: [{ limit: "unlimited" }],
+    });
     expect(problems).toEqual([]);
   });
 });

@@ -11,7 +11,7 @@ import type {
 } from "../../../shared/protocol/dashboard-stream.ts";
 import type { BanHints, StatusRequest, StatusResult } from "../../../shared/protocol/status-query.ts";
 import { LIMIT_MAX, LIMIT_TIMES_WINDOW_MAX } from "../../../shared/rules/bounds/limit-max.ts";
-import { reviveUnlimited } from "../../../shared/unlimited.ts";
+import { replaceUnlimited, reviveUnlimited } from "../../../shared/unlimited.ts";
 import type { SelectedClient } from "./clients/selected-client.ts";
 
 /** The base URL and the token of the API. */
@@ -64,7 +64,7 @@ export const canQueryOwner = ({ key, hash }: SelectedClient): boolean => hash !=
 /** `unban` lifts a ban alone. `unblock` also resets the counter, which is what the page calls it. */
 export type OperatorActionKind = "unban" | "unblock" | "block" | "override";
 
-/** Returns a rule's highest possible limit, which in practice means no limit. */
+/** Returns a rule's highest possible limit. Version 0.10.0 has stored it for "No limit". */
 export const getMaxLimit = (rule: LiveRule | undefined): number =>
   rule?.maxOverride ??
   (rule !== undefined && findAlgorithm(rule.algorithm)?.refillsEvenly
@@ -226,7 +226,7 @@ export async function changeRule(
 const buildPostInit = ({ token }: ApiAccess, body: object): RequestInit => ({
   method: "POST",
   headers: { authorization: `Bearer ${token}` },
-  body: JSON.stringify(body),
+  body: JSON.stringify(body, replaceUnlimited),
 });
 
 const postJson = (access: ApiAccess, path: string, body: object): Promise<unknown> =>

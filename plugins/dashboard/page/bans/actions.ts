@@ -72,17 +72,17 @@ function describeKnownBan(
 
 /**
  * Changes one client under one or more rules. Rejects with a message for the operator.
- * @param getActions returns the actions for a rule, in order. The last action describes the result.
+ * @param actions the actions for each rule, in order. The last action describes the result.
  * @param shownAs the client that a site-wide change is for
  */
 export async function changeClient(
   store: Store,
   [client, ...others]: readonly [SelectedClient, ...SelectedClient[]],
-  getActions: (rule: string) => readonly [...OperatorAction[], OperatorAction],
+  actions: readonly [...OperatorAction[], OperatorAction],
   shownAs?: SelectedClient,
 ): Promise<void> {
   const clients = [client, ...others];
-  const lastAction = getActions(client.rule).at(-1) as OperatorAction;
+  const lastAction = actions.at(-1) as OperatorAction;
   // Under the other rules the client is named by its hash, which does not show its network.
   const findBanByKey = async ({ rule }: SelectedClient): Promise<string | undefined> =>
     rule === client.rule
@@ -91,7 +91,7 @@ export async function changeClient(
   const results = await Promise.allSettled(
     clients.map(async (entry) => {
       let result: ActionResult = { effectiveAt: 0, warning: undefined };
-      for (const action of getActions(entry.rule)) {
+      for (const action of actions) {
         result = await executeOne(store, entry, action);
       }
       const remaining =

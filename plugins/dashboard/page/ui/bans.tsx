@@ -320,7 +320,7 @@ function RemoveButton({ row, name }: { readonly row: BanRow; readonly name: List
       ? changeClient(
           store,
           [target.client],
-          () => [name === "blocks" ? { kind: "unban" } : { kind: "override", limit: null }],
+          [name === "blocks" ? { kind: "unban" } : { kind: "override", limit: null }],
           row.shownAs,
         )
       : changeGroup(store, { what: "unban", rule, common: target.common }, target.hashes, () => undefined);

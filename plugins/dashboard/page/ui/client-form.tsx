@@ -3,7 +3,8 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { LIMIT_MAX } from "../../../../shared/rules/bounds/limit-max.ts";
-import { type ActionDuration, getMaxLimit, type OperatorAction, type OperatorActionKind } from "../admin.ts";
+import { UNLIMITED } from "../../../../shared/unlimited.ts";
+import type { ActionDuration, OperatorAction, OperatorActionKind } from "../admin.ts";
 import { changeClient } from "../bans/actions.ts";
 import { toSiteClient } from "../bans/site-ban.ts";
 import { describeForecast, getForecast } from "../clients/demand.ts";
@@ -105,11 +106,15 @@ interface Fields {
   readonly replace: { readonly replace?: true };
 }
 
-/** Returns the actions to send for one rule. */
-function buildActions(
-  { kind, scope, seconds, limit, reason, replace }: Fields,
-  rule: Parameters<typeof getMaxLimit>[0],
-): readonly [...OperatorAction[], OperatorAction] {
+/** Returns the actions to send for each rule. */
+function buildActions({
+  kind,
+  scope,
+  seconds,
+  limit,
+  reason,
+  replace,
+}: Fields): readonly [...OperatorAction[], OperatorAction] {
   if (kind === "block") {
     return [{ kind, seconds, ...reason, ...replace, ...(scope === "site" && { confirm: true }) }];
   }
@@ -117,13 +122,13 @@ function buildActions(
     return [{ kind, seconds, limit: Number(limit), ...reason }];
   }
 
-  const exemption: OperatorAction = { kind: "override", seconds, limit: getMaxLimit(rule), ...reason };
+  const exemption: OperatorAction = { kind: "override", seconds, limit: UNLIMITED, ...reason };
   return seconds !== 0 && scope !== "site" ? [exemption, { kind }] : [{ kind }];
 }
 
 export function ClientForm(props: ClientFormProps): VNode {
   const { kind, client, row, limit: currentLimit, siteKey, setKind } = props;
-  const { store, model } = useDashboard();
+  const { store } = useDashboard();
   const task = useTask();
   const forecast = useForecast(row);
   const suggested = forecast !== undefined && forecast.limit > currentLimit ? forecast.limit : undefined;
@@ -140,19 +145,18 @@ export function ClientForm(props: ClientFormProps): VNode {
   const scope = chosenScope ?? (defaultsToSite ? "site" : "rule");
 
   const others = (client.others ?? []).map(([rule, hash]) => ({ rule, hash, key: hash }));
-  const getActions = (rule: string) =>
-    buildActions({ kind, scope, seconds, limit, reason, replace }, model.rules.get(rule));
-  const setsTemporaryOverride = seconds !== "forever" && getActions(client.rule)[0].kind === "override";
+  const actions = buildActions({ kind, scope, seconds, limit, reason, replace });
+  const setsTemporaryOverride = seconds !== "forever" && actions[0].kind === "override";
   const submit = async (): Promise<void> => {
     if (scope === "site" && siteKey !== undefined) {
-      return changeClient(store, [toSiteClient(siteKey)], getActions, client);
+      return changeClient(store, [toSiteClient(siteKey)], actions, client);
     }
 
     const clients = [client, ...(scope === "rules" ? others : [])] as const;
     if (setsTemporaryOverride) {
       await checkOverrides(clients);
     }
-    return changeClient(store, clients, getActions);
+    return changeClient(store, clients, actions);
   };
 
   const [title, hint, submitLabel] = LABELS[kind];

@@ -320,8 +320,7 @@ function OverrideNote({
   const change = model.activeChanges.find(
     (one) => one.what === "override" && one.limit === override.limit && isSameClient(one, client),
   );
-  const remove = (): Promise<void> =>
-    changeClient(store, [client], () => [{ kind: "override", limit: null }]);
+  const remove = (): Promise<void> => changeClient(store, [client], [{ kind: "override", limit: null }]);
 
   return (
     <>

@@ -32,9 +32,11 @@ export function NetworkForm({ onClose }: { onClose(): void }): VNode {
     if (key === undefined) {
       throw new Error("Enter an IP address, or a network such as 198.51.100.0/24 or 2001:db8::/48.");
     }
-    await changeClient(store, [{ rule, key, hash: null }], () => [
-      { kind: "block", seconds, ...reason, ...replace, ...(network?.isWide && { confirm: true }) },
-    ]);
+    await changeClient(
+      store,
+      [{ rule, key, hash: null }],
+      [{ kind: "block", seconds, ...reason, ...replace, ...(network?.isWide && { confirm: true }) }],
+    );
   };
   return (
     <ActionForm
