@@ -220,14 +220,14 @@ describe("a function", () => {
       expect(await countAllowed(app)).toBe(3);
       expect((await app.fetch("/", { ip: "192.0.2.1" })).status).toBe(429);
       expect(getProblems()).toEqual([
-        expect.stringContaining(`returned the limit ${limit}, not an integer from 0`),
+        expect.stringMatching(`returned the limit ${limit}, not an integer from 0 .*, or "unlimited"`),
       ]);
     },
   );
 
   it.each([
-    ["limit", "pro", 'returned "pro", not a number or undefined'],
-    ["limit", false, "returned false, not a number or undefined"],
+    ["limit", "pro", 'returned "pro", not a number, "unlimited" or undefined'],
+    ["limit", false, 'returned false, not a number, "unlimited" or undefined'],
     ["plan", { plan: "pro" }, "not a string or undefined"],
     ["key", {}, "not a string, a number, REFUSE or undefined"],
   ])("%s that returns %j is logged once, and the rule's limit applies", async (name, value, problem) => {

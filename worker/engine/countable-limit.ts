@@ -8,6 +8,6 @@ import type { Rule } from "../../shared/rules/rule.ts";
 export const isCountableLimit = (limit: unknown, rule: Rule): limit is number =>
   isCount(limit) && limit <= getMaxReplacementLimit(rule);
 
-/** Describes the limits that `isCountableLimit` accepts, for error messages. */
+/** Describes the limits that a client can get, for error messages. */
 export const describeCountableLimits = (rule: Rule): string =>
-  `an integer from 0 to ${getMaxReplacementLimit(rule)} for the rule ${quote(rule.name)}`;
+  `an integer from 0 to ${getMaxReplacementLimit(rule)} for the rule ${quote(rule.name)}, or "unlimited"`;

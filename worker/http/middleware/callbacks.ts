@@ -110,7 +110,7 @@ const PLAN: Expected<string | null> = {
 };
 
 const LIMIT: Expected<Limit | null> = {
-  text: "a number or undefined",
+  text: 'a number, "unlimited" or undefined',
   convert: toNumber,
   isValid: (value) => value === null || value === "unlimited" || typeof value === "number",
 };
