@@ -6,14 +6,14 @@ import { BINDINGS, check, MIGRATIONS } from "./run-check.ts";
 
 beforeEach(enterProject);
 
-function listWarnings(fields: object): readonly string[] {
+function listWarnings(fields: object, handler = 'limiter.protect(app, "api")'): readonly string[] {
   const rules = { api: { limit: 100_000, window: "day", ...fields } };
   const files = {
     "wrangler.json": { main: "index.ts", durable_objects: { bindings: BINDINGS }, migrations: MIGRATIONS },
     "index.ts": `import { createLimiter } from "onecount";
       export { KeyOwner, RegionHub } from "onecount";
       const limiter = createLimiter({ rules: ${JSON.stringify(rules).replaceAll(/"(\w+)":/g, "$1: ")} });
-      export default limiter.protect(app, "api");`,
+      export default ${handler};`,
   };
   const report: CheckReport = JSON.parse(check(files, "--json").stdout);
   expect(report.problems).toEqual([]);
@@ -40,4 +40,14 @@ it.each([
   { cost: COST },
 ])("accepts %j", (fields) => {
   expect(listWarnings(fields)).toEqual([]);
+});
+
+const ATTEMPT = 'limiter.attempt({ api: "ann" }, work, { failed })';
+
+it.each([
+  [[], { window: "30d" }, ATTEMPT],
+  [["quota-inexact"], { window: "30d", threshold: 50 }, ATTEMPT],
+  [["quota-inexact"], { window: "30d" }, `${ATTEMPT} && limiter.limit("api", "ann")`],
+])("reports %j for %j in %s", (kinds, fields, call) => {
+  expect(listWarnings(fields, `{ fetch: () => ${call} }`)).toEqual(kinds);
 });
