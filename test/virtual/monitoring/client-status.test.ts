@@ -45,7 +45,11 @@ async function watch(rule: string, key = IP) {
     table,
     panel,
     async read(seconds = 6) {
-      await table.watch(seconds);
+      // A page loads statuses when it renders. The panel does so once the stream has used up its reads.
+      for (let second = 0; second < seconds; second += 1) {
+        panel.render();
+        await table.watch(1);
+      }
       return {
         row: table.findRow(hash)?.status,
         limited: table.model.current.clients,

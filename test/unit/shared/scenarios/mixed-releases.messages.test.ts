@@ -29,9 +29,11 @@ describe.skipIf(PREVIOUS === undefined).each([
   it("announcements are decoded unchanged, alone and in a hub's feed", () => {
     fc.assert(
       fc.property(fc.array(announcement, { maxLength: 4 }), (news) => {
-        expect(to.decodeAnnouncements(from.encodeAnnouncements(news))).toMatchObject({ value: news });
+        // Version 0.10.0 drops `isSurvey`, which only saves the dashboard a read.
+        const known = to === previous ? news.map(({ isSurvey: _, ...fields }) => fields) : news;
+        expect(to.decodeAnnouncements(from.encodeAnnouncements(news))).toMatchObject({ value: known });
         const frame = { feed: "f", after: 1, upTo: 2, news };
-        expect(to.decodeFeed(from.encodeFeed(frame))).toMatchObject({ value: frame });
+        expect(to.decodeFeed(from.encodeFeed(frame))).toMatchObject({ value: { ...frame, news: known } });
       }),
     );
   });

@@ -244,6 +244,7 @@ export function buildExpectation(call: Call, plan: Plan, outcome: Outcome, obser
       warning,
       ...extra,
       ...(state && { rule, found, accounts: [state] }),
+      ...(account && { statuses: [describeStatus(call, decision, account, observed)] }),
     });
   }
   if (via === "binding" && state !== undefined && !isUnban) {
@@ -356,5 +357,42 @@ function describeAccount(
     busy: anyOfType("boolean"),
     window: anyOfType("number"),
     epoch: anyOfType("number"),
+  };
+}
+
+/** The status must agree with the decision that the client's next request gets. */
+function describeStatus(
+  call: Call,
+  { success, limit }: Decision,
+  { count, resetAt, blockedUntil, bannedUntil, override }: Account,
+  observed: Observed,
+): object {
+  const getRange = (time: number) => getTimeRange(time, call, true, observed);
+  const allowedState = count / limit >= 0.8 ? "near" : "allowed";
+
+  // A status is valid until something ends, and at most for half of the time until the usage has expired.
+  const ends = [blockedUntil, bannedUntil, override?.until].flatMap((time) =>
+    time && time !== FOREVER ? [getRange(time)] : [],
+  );
+  if (count > 0) {
+    const [from, to] = getRange(resetAt);
+    const getMiddle = (now: number, end: number): number =>
+      now + Math.max(5_000, Math.floor((end - now) / 2));
+    ends.push([getMiddle(observed.sentAt, from), getMiddle(observed.receivedAt, to)]);
+  }
+
+  return {
+    state: bannedUntil ? "banned" : success ? allowedState : "at-limit",
+    used: count,
+    limit,
+    hasQuota: success,
+    retryAt: blockedUntil ? between(...getRange(blockedUntil)) : undefined,
+    bans: bannedUntil ? [{ scope: "client", until: between(...getRange(bannedUntil)) }] : [],
+    isEnforced: true,
+    isExact: false,
+    changesAt:
+      ends.length > 0
+        ? between(Math.min(...ends.map(([from]) => from)), Math.min(...ends.map(([, to]) => to)))
+        : undefined,
   };
 }
