@@ -96,7 +96,8 @@ export async function handleApiRequest(
   const prefix = getApiPrefix(bindings);
   const path = url.pathname.slice(prefix.length);
   // Only `limit` has a result without the Durable Objects.
-  if (!config.ok || (config.outage !== undefined && path !== "/v1/limit")) {
+  const followsOnFailure = path === "/v1/limit";
+  if (!config.ok || (config.outage !== undefined && !followsOnFailure)) {
     return buildProblemResponse("bad-config", config.problems.join("; "));
   }
   // An isolate that serves only API calls must also receive announcements of blocks.
@@ -105,7 +106,7 @@ export async function handleApiRequest(
   const region = getRegion(continent, longitude);
   const env = { ...bindings, ...config.objects };
   try {
-    const rules = await loadWorkerRules(config, background, request);
+    const rules = await loadWorkerRules(config, background, request, followsOnFailure);
     const api = new LimiterApi(rules, env, background, region, match.id, request);
     const result: unknown = await router.fetch(toRouterRequest(request, path), {
       api,

@@ -15,6 +15,16 @@ export class BadRequest extends Error {
 /** The call needs a plug-in that the Worker or its Durable Objects lack. The message names the import. */
 export class MissingPlugin extends BadRequest {}
 
+/** The call needs a part of the configuration that has a mistake. Unlike after an invalid argument, a caller may fail open. */
+export class InvalidConfig extends Error {
+  readonly code = "invalid-config";
+
+  constructor(problems: readonly string[]) {
+    super(`the limiter is not configured: ${problems.join("; ")}`);
+    this.name = "BadRequest";
+  }
+}
+
 /** Throws `MissingPlugin` if a Durable Object failed because it lacks a plug-in. */
 export function throwIfPluginMissing(error: unknown): undefined {
   const message = parseMissingPluginError(error);

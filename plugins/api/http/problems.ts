@@ -1,7 +1,7 @@
 /** Builds the API's error responses, which are problem details (RFC 9457). */
 import { UNAVAILABLE_RETRY } from "../../../shared/isolate/request-decider.ts";
 import { NOT_FOUND_MESSAGE } from "../../../shared/status.ts";
-import { BadRequest, MissingPlugin } from "../../../worker/engine/errors.ts";
+import { BadRequest, InvalidConfig, MissingPlugin } from "../../../worker/engine/errors.ts";
 import { Forbidden } from "../auth/authorize.ts";
 import { type ApiErrorCode, ERROR_STATUSES } from "./error-codes.ts";
 import { toUnavailable } from "./faults.ts";
@@ -37,6 +37,9 @@ interface CallError {
 export function toCallError(error: unknown): CallError {
   if (error instanceof BadRequest || error instanceof Forbidden) {
     return { code: error.code, message: error.message };
+  }
+  if (error instanceof InvalidConfig) {
+    return { code: "bad-config", message: error.message };
   }
   const { code, message, repeatable } = toUnavailable(error);
   return { code, message, ...(!repeatable && { repeatable }) };

@@ -1,10 +1,10 @@
 /** A mistake in the setup never turns the limits off. It stops the Worker at startup, or else it acts as an outage. */
 import { describe, expect, it } from "vitest";
 import { deploy, type Isolate, MINUTE, type Scope, SECOND } from "../support/deployment.ts";
+import { ADMIN_TOKEN, createFrontEnds } from "../support/front-ends.ts";
 
 const LOGIN = { match: { path: "/login" }, limit: 5, window: "15m" } as const;
 const PAY = { match: { path: "/pay" }, limit: 500, window: "15m", on_failure: "closed" } as const;
-const ADMIN_TOKEN = "0123456789abcdef0123456789abcdef";
 
 async function sendEight(isolate: Isolate, path: string, ip = "203.0.113.1"): Promise<string> {
   const statuses: number[] = [];
@@ -250,4 +250,43 @@ describe("in a limiter that a handler creates", () => {
     const { startIsolate } = await start({ login: { path: "/login", limit, window, on_failure: "closed" } });
     expect(await sendEight(startIsolate(), "/")).toBe(ALLOWED);
   });
+});
+
+describe("a rule that is found to be invalid after startup", () => {
+  const RULES = { login: LOGIN, bad: { match: { path: "/bad" }, window: "1m", on_failure: "closed" } };
+  const PROBLEM = expect.stringContaining('rule "bad", limit');
+  const start = async (rules: object) => {
+    const site = await deploy({
+      env: { RULES: rules, ADMIN_TOKEN },
+      worker({ createLimiter, load }) {
+        const limiter = createLimiter({ plugins: [load("dashboard").dashboard] });
+        return { limiter, ...limiter.protect(() => new Response()) };
+      },
+    });
+    const isolate = site.startIsolate();
+    return createFrontEnds(() => isolate);
+  };
+
+  it("is listed as a problem, and not as a rule", async () => {
+    const { http, binding, cli } = await start(RULES);
+    expect(await http("rules")).toMatchObject({ rules: [{ name: "login" }], problems: [PROBLEM] });
+    expect(await binding("rules")).toMatchObject([{ name: "login" }]);
+    expect((await cli("list", "rules")).stdout).toMatch(/Invalid rules are not listed:\nrule "bad", limit/);
+    expect(await (await start({ login: LOGIN })).http("rules")).not.toHaveProperty("problems");
+  });
+
+  it.each([RULES, { bad: RULES.bad }])(
+    "fails a command with the mistake, but decides a request: %j",
+    async (rules) => {
+      const { api, binding } = await start(rules);
+      const client = { rule: "bad", key: "ann" };
+      expect(await api("block", { ...client, seconds: 60 })).toMatchObject({
+        status: 503,
+        body: { code: "bad-config", detail: PROBLEM },
+      });
+      expect(await binding("inspect", "bad", "ann")).toEqual({ code: "invalid-config", message: PROBLEM });
+      expect(await binding("limit", client)).toMatchObject({ success: false, reason: "unavailable" });
+      expect((await api("limit", client)).body).toMatchObject({ decision: { reason: "unavailable" } });
+    },
+  );
 });
