@@ -48,6 +48,7 @@ function createBans({ groups: [group] }: GroupReport): readonly Announcement[] {
     version: 1,
     claimedMs: durationMs(0),
     recall: [],
+    imported: true,
     manual: { rule: "site", blocks: { until: FOREVER, stamp } },
   }));
 }
