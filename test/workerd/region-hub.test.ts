@@ -161,7 +161,7 @@ describe.each([
     await hub.announce(encodeAnnouncements([createBan(1, 1, 3_600_000)]));
     await subscriber.next();
     const cached = await runInDurableObject(hub, (_hub, { storage }) => storage.kv.get("list-tags"));
-    expect(cached).toMatchObject([{}, { size: 1 }, true]);
+    expect(cached).toMatchObject([{}, { size: 1 }, true, [{ rule: "test", version: "00112233445566aa" }]]);
     subscriber.socket.close();
   });
 
