@@ -304,7 +304,7 @@ describe("Upstash", () => {
     expect(await call(left)).toMatchObject({ remaining: 2 });
     expect(await call(limitTwo)).toMatchObject({ kind: "admitted", remaining: 0 });
     expect(await call(limitTwo)).toMatchObject({ kind: "denied", remaining: 0 });
-    expect(await call(refund)).toMatchObject({ kind: "admitted", remaining: 1 });
+    expect(await call(refund)).toMatchObject({ kind: "adjusted", remaining: 1 });
     expect(await call(reset)).toEqual({ kind: "done" });
     expect(await call(left)).toMatchObject({ remaining: 3 });
     expect(await call(wait)).toMatchObject({ kind: "admitted", remaining: 2 });

@@ -243,7 +243,7 @@ describe.each(programs)("a %s with secrets in the store", async (program) => {
     await vi.waitFor(async () => expect(await hashKey(worker)).toBe(before), POLL);
   });
 
-  it("erases a client under the stored KEY_SECRET_PREVIOUS, and fails while that cannot be read", async () => {
+  it("erases a client under the stored KEY_SECRET_PREVIOUS, and keeps its last value if a read fails", async () => {
     const switchSecret = async (value: string): Promise<void> => {
       const before = await hashKey(worker);
       await worker.set("KEY_SECRET", value);
@@ -256,12 +256,8 @@ describe.each(programs)("a %s with secrets in the store", async (program) => {
     await switchSecret(SECRETS.KEY_SECRET);
 
     await worker.remove("KEY_SECRET_PREVIOUS");
-    expect(await forget()).toEqual({
-      status: 503,
-      text: expect.stringContaining("KEY_SECRET_PREVIOUS could not be read"),
-    });
+    await worker.advanceClock(60_000);
     expect(await worker.limit("unaffected")).toMatchObject({ success: true, source: "owner" });
-    await worker.set("KEY_SECRET_PREVIOUS");
     expect(JSON.parse((await forget()).text).found.rules).toEqual(["test"]);
   });
 });
@@ -277,13 +273,23 @@ describe.each(programs)("a %s whose store is empty", async (program) => {
     }
     expect(await worker.limit("ann")).toMatchObject({ success: true, source: "fallback" });
 
-    for (const name of NAMES) {
+    for (const name of NAMES.filter((name) => name !== "KEY_SECRET_PREVIOUS")) {
       await worker.set(name);
     }
     await worker.advanceClock(10_000);
     await vi.waitFor(async () => expect((await worker.api(SECRETS.ADMIN_TOKEN)).status).toBe(200), POLL);
     expect(await visitThrice(worker, "203.0.113.7")).toEqual([200, 200, 429]);
     expect(await worker.limit("ann")).toMatchObject({ success: true, source: "owner" });
+
+    // An erasure would miss what is stored under the previous secret.
+    const forget = () => worker.api(SECRETS.ADMIN_TOKEN, "forget", { key: "ann" });
+    expect(await forget()).toEqual({
+      status: 503,
+      text: expect.stringContaining("KEY_SECRET_PREVIOUS could not be read"),
+    });
+    await worker.set("KEY_SECRET_PREVIOUS");
+    await worker.advanceClock(10_000);
+    await vi.waitFor(async () => expect((await forget()).status).toBe(200), POLL);
     expect(logs.join()).not.toContain("0123456789abcdef");
   });
 });
