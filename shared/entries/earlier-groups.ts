@@ -1,11 +1,11 @@
 /** Selects the groups from which a rule's clients bring their entries. `docs/contributing/entries.md` has the design. */
 import { getSecretId, KeyHasher } from "../keys/key.ts";
-import { getNominalWindow } from "../owner/entries/override-rate.ts";
 import { HASH_ID_DIGITS, type ListedGroup, type RuleUse } from "../protocol/groups.ts";
 import { canHaveCredits } from "../rules/costs/credits.ts";
 import type { RuleIds } from "../rules/ids/rule-ids.ts";
 import { hashVersion } from "../rules/ids/rule-versions.ts";
 import type { Rule } from "../rules/rule.ts";
+import { getNominalWindow } from "./override-rate.ts";
 
 const DAY_MS = 86_400_000;
 

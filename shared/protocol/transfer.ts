@@ -1,6 +1,7 @@
 /** The messages that move credits between two accounts. `owner/credits/transfer.ts` explains the steps. */
 
 import * as v from "valibot";
+import { NEVER } from "../time.ts";
 import { lotsSchema } from "./credits.ts";
 import { count, flag, list, time } from "./fields.ts";
 import { stampSchema } from "./manual-state.ts";
@@ -69,3 +70,11 @@ export const transferStatusSchema = v.object({
   isBlocked: v.boolean(),
 });
 export type TransferStatus = Readonly<v.InferOutput<typeof transferStatusSchema>>;
+
+export const UNUSED_ACCOUNT: TransferStatus = {
+  origins: [],
+  usedAt: NEVER,
+  held: 0,
+  isUsed: false,
+  isBlocked: false,
+};

@@ -3,6 +3,7 @@
  * its limit. The runtime layer stores the row before it acknowledges the command and sends the announcement.
  */
 
+import { scaleOverride } from "../../entries/override-rate.ts";
 import { FOREVER } from "../../forever.ts";
 import type { CommandResult } from "../../protocol/command-result.ts";
 import type {
@@ -30,7 +31,6 @@ import { chargeCredits } from "../credits/credits.ts";
 import { applyTransferStep } from "../credits/transfer.ts";
 import { applyEntryAction } from "../entries/entry-actions.ts";
 import { deleteNote } from "../entries/notes.ts";
-import { scaleOverride } from "../entries/override-rate.ts";
 import { type AccountStep, EMPTY_STEP, getNextWakeAt, servePending } from "../leases/lease-requests.ts";
 import { acquireSlot, type QueueOutcome, refundLostSlot, settleSlot } from "../queue/queue-commands.ts";
 import { noteAnchor } from "../quota/anchor.ts";

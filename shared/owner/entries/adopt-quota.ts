@@ -1,9 +1,9 @@
 /** Merges the count, the top-ups and the idempotency keys of a client's account in another group into this one. */
 import { ALGORITHMS } from "../../algorithms/table.ts";
 import { getCalendarAlignment } from "../../calendar.ts";
+import { getCountId, getTopUpId } from "../../entries/copies.ts";
 import type { ActionByKind } from "../../protocol/commands.ts";
 import type { SharedEntries, SharedUsage } from "../../protocol/entries.ts";
-import { hashVersion } from "../../rules/ids/rule-versions.ts";
 import { LIMIT_MAX } from "../../rules/parsing/rule-schema.ts";
 import type { Spending } from "../../spending.ts";
 import { type EpochMs, later } from "../../time.ts";
@@ -14,10 +14,6 @@ import { moveCreditPeriodEnd } from "../credits/credits.ts";
 import { addCarriedUsage, carry } from "../quota/carried-usage.ts";
 import { getPeriodEnd, getUsedQuota } from "../quota/quota.ts";
 import { ADOPTED_COUNT, ADOPTED_SUM, ADOPTED_TOP_UP, listNotes, readAmount, writeRecords } from "./notes.ts";
-import { getTopUpId } from "./share.ts";
-
-/** Identifies the count that an account has adopted from the account with this hash. */
-export const getCountId = (hash: string): string => hashVersion(`count.${hash}`);
 
 export function adoptUsage(account: Account, { entries, source }: ActionByKind<"adopt">, now: EpochMs): void {
   const { usage, calendar } = entries;

@@ -3,6 +3,9 @@
  *
  * Invariant: an account never adopts a ban or an override that it has seen before, so a lifted one does not return.
  */
+
+import { toMirrored } from "../../entries/copies.ts";
+import { scaleOverride } from "../../entries/override-rate.ts";
 import type { ActionByKind } from "../../protocol/commands.ts";
 import { getEntryId, type SharedEntries } from "../../protocol/entries.ts";
 import type { Stamp } from "../../protocol/list-entries.ts";
@@ -11,8 +14,7 @@ import type { Account, ManualBan, Override } from "../account.ts";
 import { applyOverride, liftBans } from "../bans/manual-changes.ts";
 import { adoptKeys, adoptTopUps, adoptUsage } from "./adopt-quota.ts";
 import { deleteNote, listSeen, markSeen } from "./notes.ts";
-import { scaleOverride } from "./override-rate.ts";
-import { addLinks, getManualBan, getManualOverride, listOwnIds, markCopied } from "./share.ts";
+import { addLinks, getManualBan, getManualOverride, listOwnIds } from "./share.ts";
 
 type Adoption = ActionByKind<"adopt">;
 type Entry = ManualBan | Override;
@@ -108,12 +110,6 @@ export function adoptEntries(account: Account, adoption: Adoption, now: EpochMs)
   adoptKeys(account, entries, now);
   // This comes last, because a higher limit lifts an automatic ban. The client has earned this one under that limit.
   adoptAutoBan(account, entries, now);
-}
-
-/** The entry keeps the fields of its stamp that name this account's group. */
-export function toMirrored<Item extends Entry>(entry: Item, { stamp }: Entry): Item {
-  const group = stamp && { hashId: stamp.hashId, owners: stamp.owners, keyId: stamp.keyId };
-  return markCopied({ ...entry, stamp: group && entry.stamp && { ...entry.stamp, ...group } });
 }
 
 export function mirrorEntry(

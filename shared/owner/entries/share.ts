@@ -1,8 +1,9 @@
 /** The source's part when a client's entries follow it: it describes them, and deletes them once they have been adopted. */
+
+import { getTopUpId, listEntryIds, markCopied } from "../../entries/copies.ts";
+import { getRate } from "../../entries/override-rate.ts";
 import type { ActionByKind } from "../../protocol/commands.ts";
 import { type AccountAddress, getEntryId, NO_ENTRIES, type SharedEntries } from "../../protocol/entries.ts";
-import type { Stamp } from "../../protocol/list-entries.ts";
-import { hashVersion } from "../../rules/ids/rule-versions.ts";
 import type { EpochMs } from "../../time.ts";
 import type { Account, IdempotencyRecord, ManualBan, Override, StoredRecord } from "../account.ts";
 import { applyOverride } from "../bans/manual-changes.ts";
@@ -19,7 +20,6 @@ import {
   listSeen,
   readAmount,
 } from "./notes.ts";
-import { getRate } from "./override-rate.ts";
 
 /** The most accounts that one account names. The oldest are dropped first. */
 const LINKS_MAX = 64;
@@ -30,17 +30,8 @@ export const getManualBan = ({ manualBan }: Account, now: EpochMs): ManualBan | 
 export const getManualOverride = ({ override }: Account, now: EpochMs): Override | undefined =>
   override !== undefined && override.until > now && override.byCode !== true ? override : undefined;
 
-export const listEntryIds = ({ ban, override }: Pick<SharedEntries, "ban" | "override">): string[] => [
-  ...(ban ? [getEntryId("ban", ban)] : []),
-  ...(override ? [getEntryId("override", override)] : []),
-];
-
 export const listOwnIds = (account: Account, now: EpochMs): string[] =>
   listEntryIds({ ban: getManualBan(account, now), override: getManualOverride(account, now) });
-
-/** Identifies the top-ups that were bought at one account in one period. */
-export const getTopUpId = (hash: string, periodEnd: number): string =>
-  hashVersion(`top-up.${hash}.${periodEnd}`);
 
 export function describeEntries(stored: Account | undefined, now: EpochMs): SharedEntries {
   if (stored === undefined) {
@@ -95,9 +86,6 @@ export function addLinks(account: Account, added: readonly AccountAddress[]): vo
   const byHash = new Map([...(account.links ?? []), ...added].map((link) => [link.hash, link]));
   account.links = [...byHash.values()].slice(-LINKS_MAX);
 }
-
-export const markCopied = <Entry extends { readonly stamp?: Stamp | undefined }>(entry: Entry): Entry =>
-  entry.stamp ? { ...entry, stamp: { ...entry.stamp, isCopied: true } } : entry;
 
 /** An entry that has changed since it was shared stays as it is. */
 export function handOver(

@@ -3,14 +3,12 @@
  * changes the default secret. They refuse these commands, so each is then carried out with the commands that they know.
  */
 
+import { getCountId, getTopUpId, toMirrored } from "../../../shared/entries/copies.ts";
+import { scaleOverride } from "../../../shared/entries/override-rate.ts";
 import { parseTag } from "../../../shared/keys/key.ts";
-import { getTransferStatus } from "../../../shared/owner/credits/transfer.ts";
-import { toMirrored } from "../../../shared/owner/entries/adopt.ts";
-import { getCountId } from "../../../shared/owner/entries/adopt-quota.ts";
-import { scaleOverride } from "../../../shared/owner/entries/override-rate.ts";
-import { getTopUpId } from "../../../shared/owner/entries/share.ts";
 import type { ActionByKind, CommandAction } from "../../../shared/protocol/commands.ts";
 import { type AccountAddress, NO_ENTRIES, type SharedEntries } from "../../../shared/protocol/entries.ts";
+import { UNUSED_ACCOUNT } from "../../../shared/protocol/transfer.ts";
 import { LIMIT_MAX } from "../../../shared/rules/parsing/rule-schema.ts";
 import { buildPolicy } from "../../../shared/rules/policy.ts";
 import { getKeyWindowEnd, getWindowAlignment } from "../../../shared/rules/window-alignment.ts";
@@ -48,7 +46,7 @@ export const share = async (account: RemoteAccount): Promise<SharedAccount> =>
 async function readOldAccount(account: RemoteAccount): Promise<SharedAccount> {
   const { result } = await account.call(READ_STATE);
   if (result.epoch === 0) {
-    return { result, entries: NO_ENTRIES, transfer: getTransferStatus(undefined, NEVER), isOld: true };
+    return { result, entries: NO_ENTRIES, transfer: UNUSED_ACCOUNT, isOld: true };
   }
 
   // Only an announcement has the stamps. This step of a transfer returns one, and changes nothing.

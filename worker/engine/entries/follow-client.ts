@@ -5,9 +5,10 @@
  *     source:   share ─┐           ┌─▶ withdraw ─┐            ┌─▶ confirm ─▶ hand-over
  *     targets:         └─▶ adopt ──┘             └─▶ deposit ─┘
  */
+
+import { listEntryIds } from "../../../shared/entries/copies.ts";
 import { type EarlierGroup, hasLongWindow } from "../../../shared/entries/earlier-groups.ts";
-import { carriesOver } from "../../../shared/owner/entries/override-rate.ts";
-import { listEntryIds } from "../../../shared/owner/entries/share.ts";
+import { carriesOver } from "../../../shared/entries/override-rate.ts";
 import type { ActionByKind } from "../../../shared/protocol/commands.ts";
 import type { SharedEntries } from "../../../shared/protocol/entries.ts";
 import { canHaveCredits } from "../../../shared/rules/costs/credits.ts";

@@ -5,7 +5,7 @@
 
 import type { Env } from "../../../platform/env.ts";
 import { withTimeout } from "../../../platform/timer.ts";
-import { getNominalWindow } from "../../../shared/owner/entries/override-rate.ts";
+import { getNominalWindow } from "../../../shared/entries/override-rate.ts";
 import { type CommandAction, isPurchase } from "../../../shared/protocol/commands.ts";
 import type { AccountAddress } from "../../../shared/protocol/entries.ts";
 import { getMaxReplacementLimit } from "../../../shared/rules/bounds/capacity.ts";

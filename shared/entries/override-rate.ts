@@ -1,11 +1,11 @@
 /** Converts an override to another window, so that it keeps its rate. */
-import type { Calendar, CalendarUnit } from "../../calendar.ts";
-import type { OverrideRate } from "../../protocol/entries.ts";
-import type { RulePolicy } from "../../protocol/policy.ts";
-import { getMaxReplacementLimit } from "../../rules/bounds/capacity.ts";
-import { UNLIMITED } from "../../unlimited.ts";
-import type { Override } from "../account.ts";
-import { readLimit } from "../quota/period-quota.ts";
+import type { Calendar, CalendarUnit } from "../calendar.ts";
+import type { OverrideRate, SharedEntries } from "../protocol/entries.ts";
+import type { RulePolicy } from "../protocol/policy.ts";
+import { getMaxReplacementLimit } from "../rules/bounds/capacity.ts";
+import { UNLIMITED } from "../unlimited.ts";
+
+type Override = NonNullable<SharedEntries["override"]>;
 
 const HOUR_MS = 3_600_000;
 const HOURS: Readonly<Record<CalendarUnit, number>> = {
@@ -28,7 +28,7 @@ const getMax = ({ algorithm, grid, limit, burst = limit }: RulePolicy): number =
 
 export const getRate = (override: Override, policy: RulePolicy): OverrideRate =>
   override.rate ?? {
-    limit: readLimit(override),
+    limit: override.none ? 0 : override.limit,
     windowMs: getWindow(policy),
     isMax: override.limit >= getMax(policy),
   };
