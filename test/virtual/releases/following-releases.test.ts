@@ -16,6 +16,10 @@ describe.skipIf(PREVIOUS === undefined)("beside version 0.10.0", () => {
     await (await Trial.start(seed)).run(40);
   });
 
+  it.each([5_364, 5_685])("a distant owner of that version may take over 3 s (SEED=%i)", async (seed) => {
+    await (await Trial.start(seed)).run(40);
+  });
+
   const pages = { match: { path: "/**" }, limit: 100, window: "1m" } as const;
   const api = { match: false, limit: 1_000, window: "month" } as const;
   const core = {

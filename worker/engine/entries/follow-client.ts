@@ -22,8 +22,6 @@ export interface FollowOptions extends Omit<CreditMove, "target"> {
   readonly isBase: EarlierGroup["isBase"];
   /** True if the source's group has been unused for a day. */
   readonly retires: boolean;
-  /** Called when the source has replied. */
-  readonly onShared?: (() => void) | undefined;
 }
 
 export interface Followed extends CreditOutcome {
@@ -61,7 +59,6 @@ const isEmpty = ({ ban, autoBan, override, usage, calendar, seen, topUps, keys }
 export async function followClient(options: FollowOptions): Promise<Followed> {
   const { source, targets, retires } = options;
   const shared = await share(source);
-  options.onShared?.();
 
   const selected = targets.map((target) => selectEntries(shared, target, options));
   const isFinal = retires && !shared.isOld;

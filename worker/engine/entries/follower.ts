@@ -29,10 +29,12 @@ import type { WaitUntilContext } from "../owners/wait-until.ts";
 import type { Target } from "./bring-credits.ts";
 import { type Followed, followClient } from "./follow-client.ts";
 import type { GroupDirectory } from "./group-directory.ts";
-import { openAccount } from "./remote-account.ts";
+import { openAccount, type RemoteAccount } from "./remote-account.ts";
 
 /** A request waits this long for all steps. With the rule's deadline, that is less than the Node client's timeout. */
 const WAIT_MS = 3_000;
+/** It waits longer while replies arrive at this interval. A distant owner of version 0.10.0 needs a dozen round trips. */
+const REPLY_INTERVAL_MS = 1_500;
 const POLL_MS = 10;
 const RETRY_MS = 1_000;
 /** A client that stays in an earlier group is looked up again after this time, in the background. */
@@ -68,14 +70,18 @@ interface Attempt {
   readonly at: number;
   /** True if ordinary requests do not wait for it. */
   isBackground?: boolean;
-  /** True once the source has replied. */
-  isShared?: boolean;
+  /** When an owner last replied. */
+  repliedAt?: number;
   endedAt?: number;
   outcome?: "changed" | "unchanged" | "failed";
   hasLeftCredits?: boolean;
   /** True if the source has announced a change since the attempt began. */
   isStale?: boolean;
 }
+
+/** Returns when an attempt that has not ended counts as failed. */
+const getGiveUpTime = ({ at, repliedAt = 0 }: Attempt): number =>
+  Math.max(at + WAIT_MS, repliedAt + REPLY_INTERVAL_MS);
 
 type Wait = readonly [rule: Rule, attempt: Attempt];
 
@@ -171,8 +177,10 @@ export class Follower {
     }
 
     const waits = this.#start(indexes, request, need, ctx, epochMs(Date.now()), since) ?? [];
-    const isPending = ([rule, { at, isShared, endedAt }]: Wait): boolean =>
-      endedAt === undefined && Date.now() < at + (isShared ? WAIT_MS : Math.min(WAIT_MS, getDeadline(rule)));
+    const isPending = ([rule, attempt]: Wait): boolean => {
+      const isSilent = attempt.repliedAt === undefined && Date.now() >= attempt.at + getDeadline(rule);
+      return attempt.endedAt === undefined && !isSilent && Date.now() < getGiveUpTime(attempt);
+    };
     while (waits.some(isPending)) {
       await sleep(POLL_MS);
     }
@@ -277,7 +285,7 @@ export class Follower {
       return start();
     }
 
-    const { endedAt = last.at + WAIT_MS, outcome = "failed" } = last;
+    const { endedAt = getGiveUpTime(last), outcome = "failed" } = last;
     if (endedAt > now) {
       // A request does not wait for a mere refresh.
       return last.isBackground && need === "ordinary" ? undefined : last;
@@ -316,10 +324,10 @@ export class Follower {
     }
 
     const run = async (): Promise<void> => {
-      const onShared = (): void => {
-        attempt.isShared = true;
+      const onReply = (): void => {
+        attempt.repliedAt = Date.now();
       };
-      const followed = await this.#run(group, client, takesCredits, ctx, onShared).catch(() => undefined);
+      const followed = await this.#run(group, client, takesCredits, ctx, onReply).catch(() => undefined);
       attempt.endedAt = Date.now();
       attempt.outcome = followed === undefined ? "failed" : followed.hasChanged ? "changed" : "unchanged";
       attempt.hasLeftCredits = followed?.hasLeftCredits === true;
@@ -359,16 +367,20 @@ export class Follower {
     { index, key, ...named }: ClientKey,
     takesCredits: boolean,
     ctx: WaitUntilContext,
-    onShared?: () => void,
+    onReply?: () => void,
   ): Promise<Followed> {
     const { rules, clients, groups } = this.#limiter;
+    const watch = (account: RemoteAccount): RemoteAccount => ({
+      ...account,
+      call: (action, options) => account.call(action, options).finally(onReply),
+    });
     const targets = groups.listCounters(index).map((at): Target => {
       const [rule, hasher] = [rules[at] as Rule, clients.hashers[at] as KeyHasher];
-      const account = openAccount(this.#env, rule, toAddress({ ...rule, hasher }, key), ctx, named);
+      const account = watch(openAccount(this.#env, rule, toAddress({ ...rule, hasher }, key), ctx, named));
       return { ...account, group: { hashId: getHashId(hasher), owners: rule.owners, keyId: getKeyId(rule) } };
     }) as [Target, ...Target[]];
 
-    const open = (address: AccountAddress) => openAccount(this.#env, targets[0].rule, address, ctx);
+    const open = (address: AccountAddress) => watch(openAccount(this.#env, targets[0].rule, address, ctx));
     // An isolate that has been disconnected does not know whether the group has come into use again.
     const retires = Date.now() >= group.idleAt && !this.#listed.isOutdated;
     const source = open(toAddress(group, key));
@@ -379,7 +391,6 @@ export class Follower {
       retires,
       takesCredits,
       open,
-      onShared,
     });
 
     for (const { address } of targets) {
