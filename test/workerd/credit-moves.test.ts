@@ -25,7 +25,11 @@ it("an import moves credits to an edited rule, and empties the old counter", asy
   await before("top-up", { rule: "moved", key: "ann", amount: 100, carryOver: true });
   const call = await deploy("year");
   const inactive = "credits?inactive=true&rule=moved";
-  expect(await call("import", await call("credits?rule=moved"))).toEqual({ imported: 1, expired: 0, failed: [] });
+  expect(await call("import", await call("credits?rule=moved"))).toEqual({
+    imported: 1,
+    expired: 0,
+    failed: [],
+  });
   expect(await call("credits")).toMatchObject({ credits: [{ key: "key=ann", lots: [{ amount: 100 }] }] });
   expect(await call(inactive)).toMatchObject({ credits: [] });
 });
