@@ -2,7 +2,7 @@
  * Sends one HTTP request to the limiter. A single timeout covers everything up to the last byte of the
  * response.
  */
-import { NOT_FOUND_MESSAGE } from "../shared/status.ts";
+import { NOT_FOUND_MESSAGE } from "../shared/protocol/not-found.ts";
 import type { Failed, Reason } from "./outcome.ts";
 
 /** The subset of `fetch` that the client needs. The platform's `fetch` satisfies it. */

@@ -1,3 +1,5 @@
+import { encodeLimit } from "./unlimited.ts";
+
 /** The longest string that is shown. It leaves space for an explanation on the same terminal line. */
 const QUOTED_MAX = 60;
 
@@ -29,3 +31,6 @@ export function formatValue(value: unknown): string {
   const truncated = value.length > QUOTED_MAX ? `${value.slice(0, QUOTED_MAX)}…` : value;
   return JSON.stringify(truncated);
 }
+
+export const formatCount = (count: number, unit: string): string =>
+  `${encodeLimit(count)} ${unit}${count === 1 ? "" : "s"}`;

@@ -12,7 +12,7 @@
  *   isolates.
  */
 import { ALGORITHMS } from "../../shared/algorithms/table.ts";
-import { WATCH_LEAD_MAX } from "../../shared/hub/watch-schedule.ts";
+import { WATCH_LEAD_MAX } from "../../shared/isolate/hub/watch-schedule.ts";
 import { REFILL_AT, REFILL_AT_LONG } from "../../shared/isolate/leases/lease-state.ts";
 import { LEASE_AFTER, SLOW_LEASE } from "../../shared/isolate/leases/pace.ts";
 import { LEASE_FRACTION, LEASE_FRACTION_LONG } from "../../shared/owner/leases/grant.ts";

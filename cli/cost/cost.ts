@@ -20,7 +20,7 @@
 import { REPORT_ROWS_PER_SECOND } from "../../plugins/metrics/logic/reports.ts";
 import { COLLECTORS } from "../../plugins/usage/logic/collectors.ts";
 import { USAGE_INTERVAL } from "../../plugins/usage/logic/parts.ts";
-import { WATCH_JITTER, WATCH_MIN } from "../../shared/hub/watch-schedule.ts";
+import { WATCH_JITTER, WATCH_MIN } from "../../shared/isolate/hub/watch-schedule.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import { getSpreadPlan, STORED_FRACTION, storesLoneSamples } from "../../shared/rules/bounds/spread-plan.ts";
 import type { Rule } from "../../shared/rules/rule.ts";

@@ -1,7 +1,7 @@
 /** Chooses what the probe sends for a deployed rule, and refuses the rules that it cannot judge. */
 import { randomBytes } from "node:crypto";
+import type { LiveRule } from "../../plugins/api/logic/dashboard-stream.ts";
 import { DEADLINE_FIRST_CONTACT } from "../../shared/isolate/leases/latency.ts";
-import type { LiveRule } from "../../shared/protocol/dashboard-stream.ts";
 import { escapeUnsafe, quote } from "../../shared/quote.ts";
 import type { DeployedRules } from "../remote/deployed.ts";
 import { fail } from "../terminal/run.ts";

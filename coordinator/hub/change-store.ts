@@ -3,7 +3,7 @@
  */
 import type { HubFrame } from "../../shared/hub/feed.ts";
 import { keepNewestChanges } from "../../shared/protocol/change.ts";
-import type { AttributedRuleChange } from "../../shared/protocol/dashboard-stream.ts";
+import type { AttributedRuleChange } from "../../shared/protocol/manual-change.ts";
 import type { EpochMs } from "../../shared/time.ts";
 import type { Kv } from "../kv.ts";
 

@@ -3,8 +3,8 @@
  * so the hub learns of it from the isolates, with their next connection.
  */
 import { toIsoTime } from "../../platform/iso-time.ts";
+import { type HubOverload, OVERLOAD_SHOWN_FOR } from "../../shared/hub/periods.ts";
 import type { Region } from "../../shared/places/region.ts";
-import { type HubOverload, OVERLOAD_SHOWN_FOR } from "../../shared/protocol/dashboard-stream.ts";
 import { between, type EpochMs } from "../../shared/time.ts";
 import type { Kv } from "../kv.ts";
 

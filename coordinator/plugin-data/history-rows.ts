@@ -4,7 +4,7 @@
  */
 import * as v from "valibot";
 import { decode } from "../../shared/protocol/codec.ts";
-import type { ManualChangeView } from "../../shared/protocol/dashboard-stream.ts";
+import type { ManualChangeView } from "../../shared/protocol/manual-change.ts";
 import type { Kv } from "../kv.ts";
 
 /** Denial periods and changes can identify people, so they are deleted after this time. */

@@ -4,10 +4,10 @@
  * docs/contributing/storage.md.
  */
 
-import type { AccuracyStats } from "../../shared/protocol/dashboard-stream.ts";
 import { after, type DurationMs, durationMs, type EpochMs, later, NEVER } from "../../shared/time.ts";
 import { decodeAudit, encodeAudit } from "./logic/audit-row.ts";
 import { Auditor } from "./logic/auditor.ts";
+import type { AccuracyStats } from "./logic/messages.ts";
 import { type AccuracyReport, decodeReport } from "./logic/report.ts";
 
 /** A row holds at most 2 MB. A larger state is deleted, which resets the statistics. */

@@ -3,7 +3,7 @@
  * at a twentieth of the price of an RPC call. Without a connection its messages are sent by RPC, like all others.
  */
 import { withTimeout } from "../../platform/timer.ts";
-import { FlushScheduler, type OutboundMessage } from "../../shared/hub/flush-scheduler.ts";
+import { FlushScheduler, type OutboundMessage } from "../../shared/isolate/hub/flush-scheduler.ts";
 import { type DurationMs, durationMs, type EpochMs, epochMs } from "../../shared/time.ts";
 import type { FlushSession, OutboxChannel, OutboxSender } from "../../worker/engine/hub/outbox.ts";
 import { writeLog } from "../../worker/engine/log.ts";

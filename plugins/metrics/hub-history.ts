@@ -26,13 +26,8 @@ import {
 } from "../../coordinator/plugin-data/history-rows.ts";
 import type { RetainedAnnouncement } from "../../shared/protocol/announcements.ts";
 import { decode, encode } from "../../shared/protocol/codec.ts";
-import type {
-  Cell,
-  HistoryView,
-  ManualChangeView,
-  RuleMinute,
-} from "../../shared/protocol/dashboard-stream.ts";
 import { count } from "../../shared/protocol/fields.ts";
+import type { ManualChangeView } from "../../shared/protocol/manual-change.ts";
 import { after, type EpochMs, later, NEVER } from "../../shared/time.ts";
 import {
   type DenialPeriod,
@@ -41,6 +36,7 @@ import {
   toDenialPeriodView,
 } from "./logic/denial-periods.ts";
 import { hasEndedEarly, LIMITED_FOR, LimitedClientSet } from "./logic/limited-client-set.ts";
+import type { Cell, HistoryView, RuleMinute } from "./logic/messages.ts";
 import { type CountedSpan, decodeCells, HOUR_MS, MINUTE_MS, MinuteCells, sumCells } from "./logic/minutes.ts";
 import { limitedSetDeltaSchema, type Report } from "./logic/report.ts";
 

@@ -1,7 +1,7 @@
 /** Builds the OpenAPI 3.1 document of the HTTP API. */
 import * as v from "valibot";
 import { PERMITTED_TOKENS } from "../../plugins/api/auth/permissions.ts";
-import { NOT_FOUND_MESSAGE } from "../../shared/status.ts";
+import { NOT_FOUND_MESSAGE } from "../../shared/protocol/not-found.ts";
 import { CHANGE } from "./examples.ts";
 import { convertSchemas, createRef, type JsonSchema, type Schemas } from "./json-schema.ts";
 import { type Content, OPERATIONS, type Operation } from "./operations.ts";

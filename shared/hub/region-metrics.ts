@@ -1,6 +1,7 @@
 /** The metrics that a hub returns for its region. */
-import type { SheddingPeriod } from "../protocol/dashboard-stream.ts";
+
 import type { Rule } from "../rules/rule.ts";
+import type { SheddingPeriod } from "./periods.ts";
 
 /**
  * The maximum number of rules in one report. An environment variable holds 30 to 40 rules, and a bundled file

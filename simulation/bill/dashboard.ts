@@ -3,6 +3,8 @@
  * `plugins/dashboard/page/store.ts` and the views do, so it sends the same requests as a browser.
  */
 
+import type { LiveMessage } from "../../plugins/api/logic/dashboard-stream.ts";
+import type { StatusResult } from "../../plugins/api/logic/status-query.ts";
 import type { LoadedList } from "../../plugins/dashboard/page/bans/ban-list.ts";
 import { createListSource } from "../../plugins/dashboard/page/bans/ban-list.ts";
 import { buildTableRows } from "../../plugins/dashboard/page/clients/client-table.ts";
@@ -19,9 +21,7 @@ import { RuleTraffic } from "../../plugins/dashboard/page/traffic/rule-traffic.t
 import { floorTime, HOUR_MS } from "../../plugins/dashboard/page/traffic/traffic.ts";
 import { createUsageSource, getMonth } from "../../plugins/dashboard/page/traffic/usage-report.ts";
 import { ViewLoader, type ViewSource } from "../../plugins/dashboard/page/view-loader.ts";
-import type { LiveMessage } from "../../shared/protocol/dashboard-stream.ts";
 import { isNetworkHash } from "../../shared/protocol/network-bans.ts";
-import type { StatusResult } from "../../shared/protocol/status-query.ts";
 
 /** `past` is the overview with a selected bar of its chart, and `panel` is the side panel of a client. */
 export const OPEN_VIEWS = ["overview", "past", "clients", "rules", "bans", "usage", "panel"] as const;

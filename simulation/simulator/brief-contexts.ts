@@ -4,11 +4,11 @@
  * This file follows `worker/engine/hub/connection.ts`, `worker/engine/hub/outbox.ts` and `worker/engine/owners/owner-client.ts`.
  */
 import { once } from "../../cli/traffic/replay/simulation/scheduler.ts";
-import { CallRate } from "../../shared/hub/call-rate.ts";
-import { POLL_INTERVAL } from "../../shared/hub/flush-scheduler.ts";
-import { BRIEF_WATCH, LONG_WATCH, type WatchTiming } from "../../shared/hub/watch-schedule.ts";
 import type { Client } from "../../shared/isolate/clients/client.ts";
 import type { ClientStore } from "../../shared/isolate/clients/clients.ts";
+import { CallRate } from "../../shared/isolate/hub/call-rate.ts";
+import { POLL_INTERVAL } from "../../shared/isolate/hub/flush-scheduler.ts";
+import { BRIEF_WATCH, LONG_WATCH, type WatchTiming } from "../../shared/isolate/hub/watch-schedule.ts";
 import {
   type AttemptOutcome,
   CONTEXT_MAX,

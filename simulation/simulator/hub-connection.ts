@@ -2,21 +2,21 @@
 
 import { once } from "../../cli/traffic/replay/simulation/scheduler.ts";
 import { FOREVER } from "../../shared/forever.ts";
-import { advanceCursor, type FeedCursor } from "../../shared/hub/feed.ts";
-import { FirstFrameWait } from "../../shared/hub/first-frame.ts";
+import { applyFrame } from "../../shared/isolate/announcements.ts";
+import type { Client } from "../../shared/isolate/clients/client.ts";
+import type { ClientStore } from "../../shared/isolate/clients/clients.ts";
+import { FirstFrameWait } from "../../shared/isolate/hub/first-frame.ts";
 import {
   LONG_WATCH,
   type WatchEnd,
   WatchSchedule,
   type WatchTiming,
-} from "../../shared/hub/watch-schedule.ts";
-import { applyFrame } from "../../shared/isolate/announcements.ts";
-import type { Client } from "../../shared/isolate/clients/client.ts";
-import type { ClientStore } from "../../shared/isolate/clients/clients.ts";
+} from "../../shared/isolate/hub/watch-schedule.ts";
 import { applyHubFailure, expectHubFrame } from "../../shared/isolate/outages/hub-outage.ts";
 import type { Region } from "../../shared/places/region.ts";
 import { decodeFeed } from "../../shared/protocol/announcements.ts";
 import type { RuleChange } from "../../shared/protocol/change.ts";
+import { advanceCursor, type FeedCursor } from "../../shared/protocol/feed-cursor.ts";
 import type { Announcement, FeedFrame, LeaseRequest } from "../../shared/protocol/messages.ts";
 import { isLongWindow } from "../../shared/rules/bounds/lease-limits.ts";
 import { after, between, type EpochMs, NEVER } from "../../shared/time.ts";

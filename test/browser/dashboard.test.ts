@@ -8,10 +8,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it, onTestFinished } from "vitest";
 import { buildOnce } from "../../loadtest/cluster/build-cache.ts";
+import type { LiveAnnouncement, LiveMessage } from "../../plugins/api/logic/dashboard-stream.ts";
 import { PAGE_HEADERS } from "../../plugins/dashboard/page-headers.ts";
 import { buildPage } from "../../scripts/page.ts";
 import { REGIONS } from "../../shared/places/region.ts";
-import type { LiveAnnouncement, LiveMessage } from "../../shared/protocol/dashboard-stream.ts";
 import { epochMs } from "../../shared/time.ts";
 import {
   closePages,

@@ -3,8 +3,8 @@ import { readFile } from "node:fs/promises";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import { extname, join } from "node:path";
 import { HOST } from "../../loadtest/cluster/ports.ts";
+import type { LiveMessage } from "../../plugins/api/logic/dashboard-stream.ts";
 import { API_HEADERS, PREFLIGHT_HEADERS } from "../../plugins/dashboard/page-headers.ts";
-import type { LiveMessage } from "../../shared/protocol/dashboard-stream.ts";
 import { Feed, type FeedOptions } from "./fake-stream.ts";
 
 /** The token that the dashboard must send. */

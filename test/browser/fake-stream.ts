@@ -1,20 +1,22 @@
 /** Generates the dashboard stream of a busy deployment, with many claimed clients. The caller supplies the time. */
 
-import type { Region } from "../../shared/places/region.ts";
+import type {
+  Counts,
+  Keys,
+  LimitedClients,
+  LiveAnnouncement,
+  LiveClient,
+  LiveMessage,
+  LiveRule,
+} from "../../plugins/api/logic/dashboard-stream.ts";
 import {
-  type Counts,
   type DenialPeriodView,
   type HistoryView,
   type KeyCount,
-  type Keys,
-  type LimitedClients,
-  type LiveAnnouncement,
-  type LiveClient,
-  type LiveMessage,
-  type LiveRule,
   OUTCOMES,
   type TimelineEvent,
-} from "../../shared/protocol/dashboard-stream.ts";
+} from "../../plugins/metrics/logic/messages.ts";
+import type { Region } from "../../shared/places/region.ts";
 import { type EpochMs, epochMs } from "../../shared/time.ts";
 
 /** Each POP with the region of its hub. */

@@ -1,6 +1,6 @@
 import { createExecutionContext, waitOnExecutionContext } from "cloudflare:test";
 import { expect, it } from "vitest";
-import { BRIEF_WATCH } from "../../shared/hub/watch-schedule.ts";
+import { BRIEF_WATCH } from "../../shared/isolate/hub/watch-schedule.ts";
 import { epochMs, NEVER } from "../../shared/time.ts";
 import { BackgroundCalls } from "../../worker/engine/hub/background-calls.ts";
 import { countCall } from "../../worker/engine/owners/call-budget.ts";

@@ -3,11 +3,11 @@
  */
 
 import { beforeEach, describe, expect, it } from "vitest";
+import type { LiveMessage } from "../../plugins/api/logic/dashboard-stream.ts";
 import { describeHubErrors } from "../../plugins/dashboard/page/stream/refusals.ts";
 import { createState } from "../../plugins/dashboard/page/stream/state.ts";
 import { applyMessage } from "../../plugins/dashboard/page/stream/state-updates.ts";
 import { REGIONS } from "../../shared/places/region.ts";
-import type { LiveMessage } from "../../shared/protocol/dashboard-stream.ts";
 import { captureLog, getStatuses, type LogLine } from "./black-box.ts";
 import { createRule, freshWorker } from "./fresh-worker.ts";
 

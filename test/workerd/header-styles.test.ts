@@ -1,7 +1,7 @@
 /** `HEADERS` selects the headers that report a client's quota, on allowed and on rejected requests. */
 import { parseDictionary, parseList } from "structured-headers";
 import { describe, expect, it } from "vitest";
-import { HEADER_STYLES } from "../../shared/headers.ts";
+import { HEADER_STYLES } from "../../shared/rules/variables/variables.ts";
 import { createApiClient } from "./fresh-api.ts";
 import { createRule, freshWorker } from "./fresh-worker.ts";
 

@@ -3,13 +3,13 @@
 import { evictDurableObject, runInDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { describe, expect, it, vi } from "vitest";
+import type { LiveMessage } from "../../plugins/api/logic/dashboard-stream.ts";
 import { LimitedClientSet } from "../../plugins/metrics/logic/limited-client-set.ts";
 import { decodeReceipt, parseReceipt, type Report } from "../../plugins/metrics/logic/report.ts";
 import { REPORTS_PER_SECOND } from "../../shared/hub/report-budget.ts";
 import { parseTag } from "../../shared/keys/key.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import { encodeAnnouncements } from "../../shared/protocol/announcements.ts";
-import type { LiveMessage } from "../../shared/protocol/dashboard-stream.ts";
 import { SCHEMA } from "../../shared/protocol/schema.ts";
 import { durationMs, epochMs, NEVER } from "../../shared/time.ts";
 import { connect, decodeFeedFrame } from "./black-box.ts";

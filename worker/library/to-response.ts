@@ -12,7 +12,7 @@ import {
   describeRetry,
   getRejectionStatus,
   PROBLEM_TYPE,
-} from "../../shared/rejection.ts";
+} from "../../shared/isolate/response/rejection.ts";
 import type { LimitResult } from "../operations/result-types.ts";
 import { LimiterError } from "./error.ts";
 

@@ -1,6 +1,7 @@
 /** Validates the anchor and the times of a call. */
-import { EXPECTED_ANCHOR, parseAnchor } from "../../shared/anchor.ts";
+
 import { type ClientCalendar, toUnixTime } from "../../shared/calendar.ts";
+import { EXPECTED_ANCHOR, parseAnchor } from "../../shared/isolate/anchor.ts";
 import { quote } from "../../shared/quote.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { type EpochMs, epochMs } from "../../shared/time.ts";

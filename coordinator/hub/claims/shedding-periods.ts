@@ -3,8 +3,8 @@
  * shed, so the rule's version selects the one that logs. That hub's alarm logs the end, even after a restart.
  */
 import { toIsoTime } from "../../../platform/iso-time.ts";
+import { SHEDDING_SHOWN_FOR, type SheddingPeriod } from "../../../shared/hub/periods.ts";
 import { REGIONS, type Region } from "../../../shared/places/region.ts";
-import { SHEDDING_SHOWN_FOR, type SheddingPeriod } from "../../../shared/protocol/dashboard-stream.ts";
 import { after, type DurationMs, durationMs, type EpochMs, earlier } from "../../../shared/time.ts";
 import type { Kv } from "../../kv.ts";
 import type { ClaimStore } from "./claim-store.ts";

@@ -5,8 +5,8 @@
 import { AutoRouter, type IRequest } from "itty-router";
 import { CLUSTER_PAGE_HEADERS } from "../../../plugins/dashboard/page-headers.ts";
 import type { CommandResult } from "../../../shared/protocol/commands.ts";
+import { NOT_FOUND_MESSAGE } from "../../../shared/protocol/not-found.ts";
 import { escapeUnsafe, quote } from "../../../shared/quote.ts";
-import { NOT_FOUND_MESSAGE } from "../../../shared/status.ts";
 import { parseFault } from "../fault.ts";
 import { parseSend } from "../send.ts";
 import type { ClusterState, ClusterWaiting, PopState } from "../types.ts";

@@ -2,9 +2,10 @@
  * The production Durable Objects, with simulated latency. Every delay is a timer that the object awaits. Its other
  * events run meanwhile, and a caller gets the real object's errors, including resets.
  */
+
+import type { AccuracyStats } from "../../../plugins/accuracy/logic/messages.ts";
 import { KeyOwner, RegionHub } from "../../../presets/objects.ts";
 import { REGIONS } from "../../../shared/places/region.ts";
-import type { AccuracyStats } from "../../../shared/protocol/dashboard-stream.ts";
 import { Exchange, getLink, type Link, LinkError } from "./links.ts";
 import { owners, ownerToHubMs, placeOwner, toOwnerMs } from "./placement.ts";
 import { OVERLOADED } from "./pop-protocol.ts";

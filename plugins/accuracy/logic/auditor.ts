@@ -14,7 +14,6 @@
 import { findAlgorithm } from "../../../shared/algorithms/table.ts";
 import { alignToWindow, getCalendarWindowByIndex } from "../../../shared/calendar.ts";
 import { MESSAGE_AGE_MAX } from "../../../shared/owner/leases/leases.ts";
-import type { AccuracyStats, DemandSummary } from "../../../shared/protocol/dashboard-stream.ts";
 import type { RulePolicy } from "../../../shared/protocol/policy.ts";
 import {
   after,
@@ -37,6 +36,7 @@ import {
   replayWindow,
 } from "./audited-key.ts";
 import { DemandTracker } from "./demand.ts";
+import type { AccuracyStats, DemandSummary } from "./messages.ts";
 import { getLookbackMs, isCountExpired } from "./replay.ts";
 import type { AccuracyReport, ObservedWindow } from "./report.ts";
 import { type AccuracyTotals, EMPTY_TOTALS, mergeTotals } from "./totals.ts";

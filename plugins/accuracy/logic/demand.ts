@@ -4,10 +4,10 @@
  */
 
 import * as v from "valibot";
-import type { DemandSummary } from "../../../shared/protocol/dashboard-stream.ts";
 import { count, time } from "../../../shared/protocol/fields.ts";
 import { after, type DurationMs, durationMs, type EpochMs } from "../../../shared/time.ts";
 import { AUDITED_FRACTION } from "./audit-selection.ts";
+import type { DemandSummary } from "./messages.ts";
 
 export const DEMAND_RETENTION: DurationMs = durationMs(86_400_000);
 

@@ -1,5 +1,5 @@
 /** Sends an isolate's observations to the auditor of each rule. */
-import type { OutboundMessage, OutboundTopic } from "../../../shared/hub/flush-scheduler.ts";
+import type { OutboundMessage, OutboundTopic } from "../../../shared/isolate/hub/flush-scheduler.ts";
 import { OBSERVE_INTERVAL, type Observations } from "./observations.ts";
 
 export interface ObservationMessage extends OutboundMessage {

@@ -1,5 +1,5 @@
 /** Sums an auditor's results over all windows. */
-import type { AccuracyStats } from "../../../shared/protocol/dashboard-stream.ts";
+import type { AccuracyStats } from "./messages.ts";
 
 /** All numbers are in units of cost. `worst` and `bound` belong to the same window of the same key. */
 export type AccuracyTotals = Omit<AccuracyStats, "rule" | "demand">;

@@ -4,7 +4,6 @@
  */
 
 import type { ClientStatus } from "../../../shared/client-status.ts";
-import type { BanHints, StatusResult } from "../../../shared/protocol/status-query.ts";
 import { IP_PREFIX } from "../../../shared/request/address.ts";
 import { ceilCost } from "../../../shared/rules/costs/cost.ts";
 import { WHOLE_SITE } from "../../../shared/rules/lists/site-bans.ts";
@@ -31,6 +30,7 @@ import { parseBlock, parseKey, parseOverride } from "../../../worker/remote/limi
 import { toDecision } from "../../../worker/remote/requests-api.ts";
 import type { AccountState, AdjustmentDecision } from "../../../worker/remote/results.ts";
 import type { HubsApi } from "../hubs-api.ts";
+import type { BanHints, StatusResult } from "../logic/status-query.ts";
 import { parseAdjustment, parseCharge } from "./adjustment-schemas.ts";
 import { addBanReasons } from "./ban-reasons.ts";
 import { commandByAddress } from "./counter-address.ts";

@@ -1,7 +1,7 @@
 /** Validates charges, top-ups, set counts, refunds and resets. The OpenAPI document is generated from these schemas. */
 
 import * as v from "valibot";
-import { EXPECTED_ANCHOR } from "../../../shared/anchor.ts";
+import { EXPECTED_ANCHOR } from "../../../shared/isolate/anchor.ts";
 import { IDEMPOTENCY_KEY_LENGTH_MAX } from "../../../shared/protocol/commands.ts";
 import { quote } from "../../../shared/quote.ts";
 import { isTable, LIMIT_MAX } from "../../../shared/rules/parsing/rule-schema.ts";

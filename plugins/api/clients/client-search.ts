@@ -4,7 +4,6 @@
  */
 
 import type { Env } from "../../../platform/env.ts";
-import type { FoundClient } from "../../../shared/protocol/dashboard-stream.ts";
 import { quote } from "../../../shared/quote.ts";
 import { PREFLIGHT_PREFIXES } from "../../../shared/rules/keys/request-key.ts";
 import {
@@ -32,6 +31,7 @@ import { eraseBanReasons } from "../forget/forget-reasons.ts";
 import { assertNoCredits, canHaveCredits } from "../forget/paid-credits.ts";
 import { findUnreached } from "../forget/unreached.ts";
 import type { ListsApi } from "../lists/lists-api.ts";
+import type { FoundClient } from "../logic/dashboard-stream.ts";
 import { type AccountsApi, listAccounts } from "./accounts-api.ts";
 import { listCandidateKeys } from "./candidate-keys.ts";
 

@@ -8,7 +8,6 @@ import {
 } from "../../../shared/client-status.ts";
 import { isForever } from "../../../shared/forever.ts";
 import type { CommandResult } from "../../../shared/protocol/command-result.ts";
-import type { BanHints, StatusQuery } from "../../../shared/protocol/status-query.ts";
 import { checkCallAccess } from "../../../shared/rules/lists/allow-deny.ts";
 import { parseNetwork } from "../../../shared/rules/lists/network.ts";
 import type { FoundBan } from "../../../shared/rules/lists/network-table.ts";
@@ -18,6 +17,7 @@ import type { Scope } from "../../../worker/operations/call.ts";
 import { readCounter } from "../../../worker/operations/commands/client-commands.ts";
 import { type CounterOutcome, hasQuota } from "../../../worker/operations/commands/command-results.ts";
 import type { Counter } from "../../../worker/operations/counter.ts";
+import type { BanHints, StatusQuery } from "../logic/status-query.ts";
 import { findHiddenAddresses } from "./hidden-addresses.ts";
 
 /** The shortest time after which expiring usage is read again. */

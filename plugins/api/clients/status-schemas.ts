@@ -1,13 +1,13 @@
 /** Validates the queries for the status of clients. The OpenAPI document is generated from these schemas. */
 import * as v from "valibot";
+import { parseInput } from "../../../worker/remote/limit-request.ts";
+import { clientSchema } from "../../../worker/remote/request-schemas.ts";
 import {
   BAN_HINTS_MAX,
   type BanHints,
   STATUS_CLIENTS_MAX,
   type StatusRequest,
-} from "../../../shared/protocol/status-query.ts";
-import { parseInput } from "../../../worker/remote/limit-request.ts";
-import { clientSchema } from "../../../worker/remote/request-schemas.ts";
+} from "../logic/status-query.ts";
 
 const network = v.pipe(v.string(), v.maxLength(64));
 const hints = <Item extends v.GenericSchema>(item: Item) =>

@@ -1,6 +1,6 @@
 /** Builds the API's error responses, which are problem details (RFC 9457). */
 import { UNAVAILABLE_RETRY } from "../../../shared/isolate/request-decider.ts";
-import { NOT_FOUND_MESSAGE } from "../../../shared/status.ts";
+import { NOT_FOUND_MESSAGE } from "../../../shared/protocol/not-found.ts";
 import { BadRequest, InvalidConfig, MissingPlugin } from "../../../worker/engine/errors.ts";
 import { Forbidden } from "../auth/authorize.ts";
 import { type ApiErrorCode, ERROR_STATUSES } from "./error-codes.ts";

@@ -4,7 +4,7 @@
  */
 
 import * as v from "valibot";
-import { EXPECTED_ANCHOR } from "../../../shared/anchor.ts";
+import { EXPECTED_ANCHOR } from "../../../shared/isolate/anchor.ts";
 import { PAGE_SIZE_MAX } from "../../../shared/protocol/list-entries.ts";
 import { quote } from "../../../shared/quote.ts";
 import { BadRequest } from "../../../worker/engine/errors.ts";

@@ -2,19 +2,15 @@
  * Finds out from the hubs' messages when a client's state may have changed, so that it is read only then. The stream uses
  * this for the selected client, and the dashboard for the others. Pure.
  */
-import type {
-  AnnouncementBatch,
-  DenialPeriodView,
-  LimitedClients,
-  LiveAnnouncement,
-  LiveMessage,
-  ManualChangeView,
-} from "../../../shared/protocol/dashboard-stream.ts";
+
+import type { ManualChangeView } from "../../../shared/protocol/manual-change.ts";
 import { isNetworkHash } from "../../../shared/protocol/network-bans.ts";
-import { BAN_HINTS_MAX, type BanHints } from "../../../shared/protocol/status-query.ts";
 import { parseNetwork } from "../../../shared/rules/lists/network.ts";
 import { DENIAL_PERIOD_GAP } from "../../metrics/logic/denials.ts";
+import type { DenialPeriodView } from "../../metrics/logic/messages.ts";
 import { listSiteKeys } from "../../metrics/logic/period-bans.ts";
+import type { AnnouncementBatch, LimitedClients, LiveAnnouncement, LiveMessage } from "./dashboard-stream.ts";
+import { BAN_HINTS_MAX, type BanHints } from "./status-query.ts";
 
 /** Searching a network for a hash takes CPU time. After this time, its clients have been rejected or have left. */
 const RECENT_BAN_MS = 86_400_000;

@@ -6,8 +6,8 @@
 import { getTagDigits } from "../../../shared/keys/key.ts";
 
 import type { RetainedAnnouncement } from "../../../shared/protocol/announcements.ts";
-import type { TimelineEvent } from "../../../shared/protocol/dashboard-stream.ts";
 import { type EpochMs, later, NEVER } from "../../../shared/time.ts";
+import type { TimelineEvent } from "../../metrics/logic/messages.ts";
 import type { ReportedKey } from "../../metrics/logic/report.ts";
 
 /**

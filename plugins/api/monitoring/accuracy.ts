@@ -2,11 +2,11 @@
 
 import type { Env } from "../../../platform/env.ts";
 import { withTimeout } from "../../../platform/timer.ts";
-import type { AccuracyStats } from "../../../shared/protocol/dashboard-stream.ts";
 import { getAuditorName } from "../../../shared/rules/ids/owner-name.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import type { DurationMs } from "../../../shared/time.ts";
 import { durationMs } from "../../../shared/time.ts";
+import type { AccuracyStats } from "../../accuracy/logic/messages.ts";
 import { mergeTotals } from "../../accuracy/logic/totals.ts";
 
 /** The timeout for a call to an auditor. An unreachable auditor's statistics are omitted. */

@@ -1,9 +1,9 @@
 /** Decides when the stream reads the selected client again. A read calls all nine hubs, so there is none without a cause. */
 import { getTagDigits } from "../../../shared/keys/key.ts";
-import type { LiveClient, LiveMessage } from "../../../shared/protocol/dashboard-stream.ts";
-import type { BanHints } from "../../../shared/protocol/status-query.ts";
 import { ClientChanges } from "../logic/client-changes.ts";
+import type { LiveClient, LiveMessage } from "../logic/dashboard-stream.ts";
 import { ReadBudget } from "../logic/read-budget.ts";
+import type { BanHints } from "../logic/status-query.ts";
 
 /**
  * A client that sends all day would otherwise be read every second, and use up the Free plan's requests in two hours. The

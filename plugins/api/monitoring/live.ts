@@ -1,15 +1,12 @@
 /**
  * The dashboard's Server-Sent Events stream. It forwards the messages of every region's hub as they arrive,
- * and adds the owners' state for the selected client. The message types are in `shared/protocol/dashboard-stream.ts`.
+ * and adds the owners' state for the selected client. The message types are in `plugins/api/logic/dashboard-stream.ts`.
  */
 
 import type { Env } from "../../../platform/env.ts";
 import { withTimeout } from "../../../platform/timer.ts";
 import { getTagDigits } from "../../../shared/keys/key.ts";
 import { REGIONS, type Region } from "../../../shared/places/region.ts";
-import type { LiveClient, LiveMessage } from "../../../shared/protocol/dashboard-stream.ts";
-import { LIVE_UPDATE_INTERVAL } from "../../../shared/protocol/dashboard-stream.ts";
-import type { BanHints } from "../../../shared/protocol/status-query.ts";
 import { getReconnectDelay } from "../../../shared/retry-policy.ts";
 import type { DurationMs } from "../../../shared/time.ts";
 import { durationMs } from "../../../shared/time.ts";
@@ -24,6 +21,9 @@ import { GUESS_RULE_VERSION } from "../auth/guesses.ts";
 import type { TokenKind } from "../auth/permissions.ts";
 import { listAccounts } from "../clients/accounts-api.ts";
 import type { LimiterApi } from "../limiter-api.ts";
+import type { LiveClient, LiveMessage } from "../logic/dashboard-stream.ts";
+import { LIVE_UPDATE_INTERVAL } from "../logic/dashboard-stream.ts";
+import type { BanHints } from "../logic/status-query.ts";
 import { fetchAccuracy } from "./accuracy.ts";
 import { ClientWatch } from "./client-watch.ts";
 import { scrapeHub } from "./metrics.ts";

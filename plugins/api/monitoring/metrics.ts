@@ -5,10 +5,11 @@ import { isFreePlanExhausted, isOverloaded } from "../../../platform/errors.ts";
 import { getHub } from "../../../platform/hub.ts";
 import { withTimeout } from "../../../platform/timer.ts";
 import { REGIONS, type Region } from "../../../shared/places/region.ts";
-import type { AccuracyStats, AttributedRuleChange } from "../../../shared/protocol/dashboard-stream.ts";
+import type { AttributedRuleChange } from "../../../shared/protocol/manual-change.ts";
 import type { DurationMs } from "../../../shared/time.ts";
 import { durationMs } from "../../../shared/time.ts";
 import { throwIfPluginMissing } from "../../../worker/engine/errors.ts";
+import type { AccuracyStats } from "../../accuracy/logic/messages.ts";
 import { formatOpenMetrics, OPENMETRICS_TYPE, type RegionScrape } from "../../metrics/logic/openmetrics.ts";
 import { type DeployedRule, mergeShedding } from "../../metrics/logic/shedding.ts";
 

@@ -9,21 +9,16 @@ import type { Region } from "../../../shared/places/region.ts";
 import { REGIONS } from "../../../shared/places/region.ts";
 import type { CommonAttributes } from "../../../shared/protocol/bulk-change.ts";
 import { keepNewestChanges, type RuleChange } from "../../../shared/protocol/change.ts";
-import {
-  type Counts,
-  type LimitedClients,
-  type LiveMessage,
-  type LiveRule,
-  type ManualChangeView,
-  OUTCOMES,
-} from "../../../shared/protocol/dashboard-stream.ts";
+import type { ManualChangeView } from "../../../shared/protocol/manual-change.ts";
 import { epochMs } from "../../../shared/time.ts";
+import type { Counts, LimitedClients, LiveMessage, LiveRule } from "../../api/logic/dashboard-stream.ts";
 import {
   hasEndedEarly,
   LIMITED_FOR,
   LimitedClientSet,
   type LimitedSetEntry,
 } from "../../metrics/logic/limited-client-set.ts";
+import { OUTCOMES } from "../../metrics/logic/messages.ts";
 import { isInGroup, type LimitedSummary, summarizeLimited } from "./limited-summary.ts";
 
 /** The denial rate is averaged over this time. */

@@ -3,15 +3,11 @@
 import { findAlgorithm } from "../../../shared/algorithms/table.ts";
 import { isForever } from "../../../shared/forever.ts";
 import type { CommandResult } from "../../../shared/protocol/command-result.ts";
-import type {
-  AttributedRuleChange,
-  BulkChangeResult,
-  FoundClient,
-  LiveRule,
-} from "../../../shared/protocol/dashboard-stream.ts";
-import type { BanHints, StatusRequest, StatusResult } from "../../../shared/protocol/status-query.ts";
+import type { AttributedRuleChange } from "../../../shared/protocol/manual-change.ts";
 import { LIMIT_MAX, LIMIT_TIMES_WINDOW_MAX } from "../../../shared/rules/bounds/limit-max.ts";
 import { replaceUnlimited, reviveUnlimited } from "../../../shared/unlimited.ts";
+import type { BulkChangeResult, FoundClient, LiveRule } from "../../api/logic/dashboard-stream.ts";
+import type { BanHints, StatusRequest, StatusResult } from "../../api/logic/status-query.ts";
 import type { SelectedClient } from "./clients/selected-client.ts";
 
 /** The base URL and the token of the API. */

@@ -1,5 +1,7 @@
 /** Derives everything that several components show from the dashboard's state, once for each render. */
-import type { AttributedRuleChange, LiveRule } from "../../../shared/protocol/dashboard-stream.ts";
+
+import type { AttributedRuleChange } from "../../../shared/protocol/manual-change.ts";
+import type { LiveRule } from "../../api/logic/dashboard-stream.ts";
 import type { ActiveManualChange } from "../logic/global-view.ts";
 import { type ClientView, ClientViews, type Reports } from "./clients/client-views.ts";
 import { type LimitedRow, listLimitedNow } from "./clients/denial-history.ts";

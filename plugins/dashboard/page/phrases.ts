@@ -3,8 +3,8 @@ import { isConcurrencyLimit } from "../../../shared/algorithms/table.ts";
 import { isForever } from "../../../shared/forever.ts";
 import { formatKey } from "../../../shared/keys/display.ts";
 import type { CommonAttributes } from "../../../shared/protocol/bulk-change.ts";
-import type { LiveRule } from "../../../shared/protocol/dashboard-stream.ts";
 import { durationMs, formatDuration } from "../../../shared/time.ts";
+import type { LiveRule } from "../../api/logic/dashboard-stream.ts";
 import { formatCount } from "./format.ts";
 
 const UNITS: Readonly<Record<number, string>> = {

@@ -1,7 +1,8 @@
 /** A snapshot of the dashboard's state, as clients, rules and POPs. Pure. */
 
-import type { KeyCount, LiveAnnouncement, LiveClient } from "../../../shared/protocol/dashboard-stream.ts";
 import type { RuleSettings } from "../../../shared/rules/rule-settings.ts";
+import type { LiveAnnouncement, LiveClient } from "../../api/logic/dashboard-stream.ts";
+import type { KeyCount } from "../../metrics/logic/messages.ts";
 import type { SelectedClient } from "./clients/selected-client.ts";
 import type { State } from "./stream/state.ts";
 

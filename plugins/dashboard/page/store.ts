@@ -7,7 +7,7 @@
  *
  * If the stream ends, the dashboard keeps showing the last state, shows how old it is, and reconnects.
  */
-import type { LiveMessage } from "../../../shared/protocol/dashboard-stream.ts";
+import type { LiveMessage } from "../../api/logic/dashboard-stream.ts";
 import { formatUrlState, parseUrlState, type UrlState, type View } from "./address-bar.ts";
 import { type ApiAccess, buildLiveRequest, fetchHistory, fetchStatuses } from "./admin.ts";
 import type { GroupLine } from "./clients/limited-overview.ts";

@@ -10,7 +10,6 @@
  * is counted twice (Wegman's adaptive sampling, Flajolet 1990).
  */
 import { parseTag } from "../../../shared/keys/key.ts";
-import type { LimitedSetDelta } from "../../../shared/protocol/dashboard-stream.ts";
 import type { KeyHash } from "../../../shared/protocol/policy.ts";
 import {
   after,
@@ -22,6 +21,7 @@ import {
   later,
   NEVER,
 } from "../../../shared/time.ts";
+import type { LimitedSetDelta } from "./messages.ts";
 
 /** The largest number of limited clients that is counted exactly, over all rules. */
 export const LIMITED_SET_MAX = 4_096;

@@ -2,8 +2,8 @@
 
 import * as v from "valibot";
 import { decode, encode } from "../../../shared/protocol/codec.ts";
-import { type Cell, OUTCOMES } from "../../../shared/protocol/dashboard-stream.ts";
 import { count } from "../../../shared/protocol/fields.ts";
+import { type Cell, OUTCOMES } from "./messages.ts";
 import type { Report } from "./report.ts";
 
 export const MINUTE_MS = 60_000;

@@ -4,13 +4,11 @@
  */
 import type { RegionMetrics } from "../../../shared/hub/region-metrics.ts";
 import type { Region } from "../../../shared/places/region.ts";
-import {
-  type AccuracyStats,
-  type AttributedRuleChange,
-  OUTCOMES,
-} from "../../../shared/protocol/dashboard-stream.ts";
+import type { AttributedRuleChange } from "../../../shared/protocol/manual-change.ts";
 import { SCHEMA } from "../../../shared/protocol/schema.ts";
 import { VERSION } from "../../../shared/version.ts";
+import type { AccuracyStats } from "../../accuracy/logic/messages.ts";
+import { OUTCOMES } from "./messages.ts";
 import { DEGRADED_CAUSES, LATENCY_BUCKETS_MS, PAID_BY_LEASE } from "./outcomes.ts";
 
 export const OPENMETRICS_TYPE = "application/openmetrics-text; version=1.0.0; charset=utf-8";

@@ -1,7 +1,7 @@
 /** The order in which decisions, and the causes of degraded ones, are counted. */
 import type { DecisionSource } from "../../../shared/isolate/decision-source.ts";
 import type { FailureCause } from "../../../shared/isolate/outages/outage.ts";
-import { OUTCOMES } from "../../../shared/protocol/dashboard-stream.ts";
+import { OUTCOMES } from "./messages.ts";
 
 /** Why an owner did not decide, in the order of the counters. */
 export const DEGRADED_CAUSES: readonly FailureCause[] = [

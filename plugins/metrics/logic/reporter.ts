@@ -7,7 +7,7 @@
  *       ▲                        │
  *       └────────markLost────────┘    its receipt may still arrive over the next connection
  *
- * `shared/hub/flush-scheduler.ts` decides when a report is sent.
+ * `shared/isolate/hub/flush-scheduler.ts` decides when a report is sent.
  */
 
 import type { DurationMs } from "../../../shared/time.ts";

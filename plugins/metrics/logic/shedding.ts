@@ -1,6 +1,6 @@
 /** Combines the hubs' periods of load shedding, for the metrics and the dashboard. */
 import { UNKNOWN_RULE } from "../../../shared/claim-set.ts";
-import type { SheddingPeriod } from "../../../shared/protocol/dashboard-stream.ts";
+import type { SheddingPeriod } from "../../../shared/hub/periods.ts";
 import { earlier } from "../../../shared/time.ts";
 
 export interface DeployedRule {

@@ -1,5 +1,5 @@
 /** Sends an isolate's decision counters to its hub. */
-import type { OutboundMessage, OutboundTopic } from "../../../shared/hub/flush-scheduler.ts";
+import type { OutboundMessage, OutboundTopic } from "../../../shared/isolate/hub/flush-scheduler.ts";
 import { decodeReceipt, parseReceipt } from "./report.ts";
 import type { Reporter } from "./reporter.ts";
 

@@ -3,7 +3,7 @@ import {
   type OutboundMessage,
   type OutboundTopic,
   POLL_INTERVAL,
-} from "../../../shared/hub/flush-scheduler.ts";
+} from "../../../shared/isolate/hub/flush-scheduler.ts";
 import { type DurationMs, durationMs, type EpochMs } from "../../../shared/time.ts";
 import { USAGE_INTERVAL } from "./parts.ts";
 

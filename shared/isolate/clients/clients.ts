@@ -81,7 +81,7 @@ export class ClientStore {
   readonly localLimits: readonly LocalLimits[];
   readonly listed: ListedClients = new ListedClients();
   readonly knownClaims: KnownClaims = new KnownClaims();
-  /** The wait for the hub's lists (`shared/hub/first-frame.ts`). The hub connection sets it. */
+  /** The wait for the hub's lists (`shared/isolate/hub/first-frame.ts`). The hub connection sets it. */
   firstFrame: { isOverdue(now: EpochMs): boolean } | undefined;
   /** Only a client with a request since this time may get a lease. The hub connection sets it. */
   leasableSince: EpochMs = NEVER;

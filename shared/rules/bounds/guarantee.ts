@@ -3,7 +3,7 @@
 import { describeEviction, NO_OVERSHOOT } from "../../algorithms/definition.ts";
 import { ALGORITHMS, BOUND_DESCRIPTIONS } from "../../algorithms/table.ts";
 import { unreachable } from "../../assert.ts";
-import { formatCount } from "../../denial-text.ts";
+import { formatCount } from "../../format-value.ts";
 import { durationMs, formatDuration } from "../../time.ts";
 import { isUnlimited } from "../../unlimited.ts";
 import type { Rule } from "../rule.ts";

@@ -3,7 +3,6 @@
  * disable anything.
  */
 
-import { HEADER_STYLES } from "../../headers.ts";
 import { KEY_DISPLAYS } from "../../keys/display.ts";
 import { quote } from "../../quote.ts";
 import { formatMismatch } from "../parsing/mismatch.ts";
@@ -28,6 +27,23 @@ const BOOLEAN_VALUES = ["true", "false"];
 /** The jurisdictions to which all Durable Objects can be restricted, as Cloudflare names them. */
 export const JURISDICTIONS = ["eu", "us", "fedramp", "fedramp-high"] as const;
 export type Jurisdiction = (typeof JURISDICTIONS)[number];
+
+/**
+ * The quota headers to send: one of the IETF drafts, the `X-RateLimit-*` headers (`legacy`), those together
+ * with draft-10 (`both`), draft-10 only for clients that are near a limit or rejected (`near`), or none.
+ */
+export const HEADER_STYLES = [
+  "draft-10",
+  "draft-12",
+  "draft-7",
+  "draft-6",
+  "legacy",
+  "both",
+  "near",
+  "none",
+] as const;
+
+export type HeaderStyle = (typeof HEADER_STYLES)[number];
 
 /** The allowed values of each variable. */
 export const ENUM_VARIABLES: Readonly<Record<string, readonly string[]>> = {

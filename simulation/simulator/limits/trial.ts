@@ -13,7 +13,7 @@
  * further features and other streams, so that recorded seeds keep their limit worlds.
  */
 import { getErrorMessage } from "../../../cli/terminal/run.ts";
-import { parseAnchor } from "../../../shared/anchor.ts";
+import { parseAnchor } from "../../../shared/isolate/anchor.ts";
 import { drawBelow, type Random, seededRandom, seedFor } from "../../tools/random.ts";
 import { ObserverGroup } from "../checks/all.ts";
 import type { Report, Violation } from "../checks/checker.ts";

@@ -9,7 +9,7 @@
  * The world has its own random streams, so a seed's other worlds do not depend on it.
  */
 import { getErrorMessage } from "../../../cli/terminal/run.ts";
-import { parseAnchor } from "../../../shared/anchor.ts";
+import { parseAnchor } from "../../../shared/isolate/anchor.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { drawBelow, type Random, seededRandom, seedFor } from "../../tools/random.ts";
 import { ObserverGroup } from "../checks/all.ts";

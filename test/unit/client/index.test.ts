@@ -2,7 +2,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { admittedOr, type Outcome, RateLimiterClient } from "../../../client/index.ts";
-import { NOT_FOUND_MESSAGE } from "../../../shared/status.ts";
+import { NOT_FOUND_MESSAGE } from "../../../shared/protocol/not-found.ts";
 import { serve } from "../http-server.ts";
 
 type Responder = (response: ServerResponse, request: IncomingMessage, body: string) => void;

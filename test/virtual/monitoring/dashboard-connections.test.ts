@@ -1,6 +1,6 @@
 /** The dashboard's event stream closes its hub connections when the dashboard disconnects or a hub is slow. */
 import { expect, it } from "vitest";
-import { WATCH_CONNECT_MAX } from "../../../shared/hub/watch-schedule.ts";
+import { WATCH_CONNECT_MAX } from "../../../shared/isolate/hub/watch-schedule.ts";
 import { REGIONS } from "../../../shared/places/region.ts";
 import { type Deployment, SECOND } from "../support/deployment.ts";
 import { AS_ADMIN, countSockets, deployRule } from "../support/single-rule.ts";

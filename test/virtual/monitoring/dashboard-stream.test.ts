@@ -1,5 +1,6 @@
 /** The dashboard's event stream over HTTP: a watched client, an attack, and an unreachable hub. */
 import { describe, expect, it } from "vitest";
+import type { BulkChangeResult, LiveMessage } from "../../../plugins/api/logic/dashboard-stream.ts";
 import { GlobalView } from "../../../plugins/dashboard/logic/global-view.ts";
 import { buildTableRows } from "../../../plugins/dashboard/page/clients/client-table.ts";
 import { listNetworkBanned } from "../../../plugins/dashboard/page/clients/denial-history.ts";
@@ -9,7 +10,6 @@ import { createState } from "../../../plugins/dashboard/page/stream/state.ts";
 import { applyMessage } from "../../../plugins/dashboard/page/stream/state-updates.ts";
 import { CODE_LIMITS_MAX } from "../../../plugins/metrics/logic/code-limits.ts";
 import { BULK_CHANGE_MAX } from "../../../shared/protocol/bulk-change.ts";
-import type { BulkChangeResult, LiveMessage } from "../../../shared/protocol/dashboard-stream.ts";
 import { isFull } from "../../length.ts";
 import { type DefaultWorker, SECOND } from "../support/deployment.ts";
 import { deployForEachTest, POPS } from "../support/front-ends.ts";

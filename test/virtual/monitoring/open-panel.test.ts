@@ -1,7 +1,7 @@
 /** What the stream of a selected client costs, and which changes make it read the client again. */
 import { expect, it } from "vitest";
+import type { LiveClient, LiveMessage } from "../../../plugins/api/logic/dashboard-stream.ts";
 import { EventStreamReader } from "../../../plugins/dashboard/page/stream/event-stream.ts";
-import type { LiveClient, LiveMessage } from "../../../shared/protocol/dashboard-stream.ts";
 import { getFreePlanShares, sumCounts } from "../../../simulation/virtual-platform/meter.ts";
 import { DAY, MINUTE, SECOND } from "../support/deployment.ts";
 import { deployForEachTest } from "../support/front-ends.ts";

@@ -3,12 +3,10 @@
  * history.
  */
 import { expect, it } from "vitest";
+import type { LiveMessage } from "../../../plugins/api/logic/dashboard-stream.ts";
 import { LimitedClientSet } from "../../../plugins/metrics/logic/limited-client-set.ts";
-import type {
-  HistoryView,
-  LiveMessage,
-  ManualChangeView,
-} from "../../../shared/protocol/dashboard-stream.ts";
+import type { HistoryView } from "../../../plugins/metrics/logic/messages.ts";
+import type { ManualChangeView } from "../../../shared/protocol/manual-change.ts";
 import { epochMs } from "../../../shared/time.ts";
 import { type DefaultWorker, type Deployment, deploy, type Isolate, MINUTE } from "../support/deployment.ts";
 import { ADMIN_TOKEN, fetchApi } from "../support/single-rule.ts";

@@ -6,9 +6,9 @@
  * without a successor returns the leases for which the remaining requests have no calls.
  */
 import { sleep } from "../../../platform/timer.ts";
-import type { WatchTiming } from "../../../shared/hub/watch-schedule.ts";
 import type { Client } from "../../../shared/isolate/clients/client.ts";
 import type { ClientStore } from "../../../shared/isolate/clients/clients.ts";
+import type { WatchTiming } from "../../../shared/isolate/hub/watch-schedule.ts";
 import { type EpochMs, epochMs, NEVER } from "../../../shared/time.ts";
 import { canCall, getCallCount } from "../owners/call-budget.ts";
 import type { OwnerClient } from "../owners/owner-client.ts";

@@ -1,6 +1,6 @@
 /**
  * Keeps one request context polling, so that this isolate's plug-ins can report their data.
- * `shared/hub/flush-scheduler.ts` decides what to send and when, and `plugins/common/channel-sender.ts` sends it.
+ * `shared/isolate/hub/flush-scheduler.ts` decides what to send and when, and `plugins/common/channel-sender.ts` sends it.
  *
  * An isolate changes its hub at most once, when it first learns its location. Its counters are cumulative, so
  * it starts new ones for the new hub.
@@ -12,8 +12,8 @@ import {
   type OutboundMessage,
   type OutboundTopic,
   POLL_INTERVAL,
-} from "../../../shared/hub/flush-scheduler.ts";
-import { BRIEF_WATCH } from "../../../shared/hub/watch-schedule.ts";
+} from "../../../shared/isolate/hub/flush-scheduler.ts";
+import { BRIEF_WATCH } from "../../../shared/isolate/hub/watch-schedule.ts";
 import type { Region } from "../../../shared/places/region.ts";
 import {
   after,

@@ -5,8 +5,8 @@
  */
 
 import { withTimeout } from "../../../platform/timer.ts";
-import { EXPECTED_ANCHOR, parseAnchor } from "../../../shared/anchor.ts";
 import type { ClientCalendar } from "../../../shared/calendar.ts";
+import { EXPECTED_ANCHOR, parseAnchor } from "../../../shared/isolate/anchor.ts";
 import { quote } from "../../../shared/quote.ts";
 import { shortenKeyValue } from "../../../shared/request/shorten-key.ts";
 import { getMaxReplacementLimit } from "../../../shared/rules/bounds/capacity.ts";

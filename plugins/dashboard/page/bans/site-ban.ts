@@ -1,8 +1,9 @@
 /** What the dashboard knows about the site-wide ban of a selected client. Pure. */
-import type { LiveRule } from "../../../../shared/protocol/dashboard-stream.ts";
+
 import { looksLikeIpAddress } from "../../../../shared/request/key-text.ts";
 import { parseNetwork } from "../../../../shared/rules/lists/network.ts";
 import { WHOLE_SITE } from "../../../../shared/rules/lists/site-bans.ts";
+import type { LiveRule } from "../../../api/logic/dashboard-stream.ts";
 import type { SelectedClient } from "../clients/selected-client.ts";
 
 export const toSiteClient = (key: string): SelectedClient => ({ rule: WHOLE_SITE, key, hash: null });

@@ -11,7 +11,7 @@ import {
   type ClientState,
   getClientState,
 } from "../../../../shared/client-status.ts";
-import type { ManualChangeView } from "../../../../shared/protocol/dashboard-stream.ts";
+import type { ManualChangeView } from "../../../../shared/protocol/manual-change.ts";
 import type { FoundBan } from "../../../../shared/rules/lists/network-table.ts";
 import type { ActiveManualChange } from "../../logic/global-view.ts";
 import { AnnouncedBans } from "../bans/announced-bans.ts";

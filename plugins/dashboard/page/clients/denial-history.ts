@@ -1,14 +1,10 @@
 /** The current and past denial periods of clients, merged from the reports of all regions. Pure. */
 
-import type {
-  DenialPeriodView,
-  HistoryView,
-  LimitedClients,
-  LiveRule,
-  ManualChangeView,
-} from "../../../../shared/protocol/dashboard-stream.ts";
+import type { ManualChangeView } from "../../../../shared/protocol/manual-change.ts";
 import { isNetworkHash } from "../../../../shared/protocol/network-bans.ts";
 import { WHOLE_SITE } from "../../../../shared/rules/lists/site-bans.ts";
+import type { LimitedClients, LiveRule } from "../../../api/logic/dashboard-stream.ts";
+import type { DenialPeriodView, HistoryView } from "../../../metrics/logic/messages.ts";
 import { listSiteKeys } from "../../../metrics/logic/period-bans.ts";
 import { getChangeEnd } from "../../logic/global-view.ts";
 import { type CachedHistory, getClaimId, type State } from "../stream/state.ts";

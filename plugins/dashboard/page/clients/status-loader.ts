@@ -3,14 +3,14 @@
  * a change. A status that is outdated and cannot be read again is deleted, so that the stream's estimate applies.
  */
 import { isRejecting } from "../../../../shared/client-status.ts";
+import { listRejectionHints, mergeHints } from "../../../api/logic/client-changes.ts";
+import { ReadBudget } from "../../../api/logic/read-budget.ts";
 import {
   STATUS_CLIENTS_MAX,
   type StatusQuery,
   type StatusRequest,
   type StatusResult,
-} from "../../../../shared/protocol/status-query.ts";
-import { listRejectionHints, mergeHints } from "../../../api/logic/client-changes.ts";
-import { ReadBudget } from "../../../api/logic/read-budget.ts";
+} from "../../../api/logic/status-query.ts";
 import { hasReadableKey, toApiClient } from "../admin.ts";
 import type { Model } from "../model.ts";
 import type { KnownStatus, State } from "../stream/state.ts";

@@ -1,8 +1,9 @@
 /** Describes what has happened to a client. Pure. */
 import { isForever } from "../../../../shared/forever.ts";
 import { formatKey } from "../../../../shared/keys/display.ts";
-import type { ManualChangeView, TimelineEvent } from "../../../../shared/protocol/dashboard-stream.ts";
+import type { ManualChangeView } from "../../../../shared/protocol/manual-change.ts";
 import { WHOLE_SITE } from "../../../../shared/rules/lists/site-bans.ts";
+import type { TimelineEvent } from "../../../metrics/logic/messages.ts";
 import { isUnlimited } from "../admin.ts";
 import { describeRules } from "../bans/action-notice.ts";
 import { isSiteKeyOf } from "../bans/site-ban.ts";

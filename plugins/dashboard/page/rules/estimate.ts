@@ -2,7 +2,7 @@
  * Estimates from the audited clients how many of all clients exceed a limit, with a confidence interval.
  * Pure.
  */
-import type { DemandSummary } from "../../../../shared/protocol/dashboard-stream.ts";
+import type { DemandSummary } from "../../../accuracy/logic/messages.ts";
 
 /** For a 95 % confidence interval. */
 const Z_SCORE = 1.96;

@@ -14,8 +14,9 @@ import {
   USUAL_HEADROOM,
 } from "../../../../shared/proposals/distribution.ts";
 import { formatRate } from "../../../../shared/proposals/format.ts";
-import type { DemandSummary, LiveRule } from "../../../../shared/protocol/dashboard-stream.ts";
 import { durationMs, formatDuration } from "../../../../shared/time.ts";
+import type { DemandSummary } from "../../../accuracy/logic/messages.ts";
+import type { LiveRule } from "../../../api/logic/dashboard-stream.ts";
 import { getForecast } from "../clients/demand.ts";
 import type { LimitedOverview } from "../clients/limited-overview.ts";
 import { formatCount } from "../format.ts";

@@ -1,5 +1,5 @@
 /** Describes how many clients a different limit would have rejected. Pure. */
-import type { DemandSummary } from "../../../../shared/protocol/dashboard-stream.ts";
+import type { DemandSummary } from "../../../accuracy/logic/messages.ts";
 import { formatCount, pluralize } from "../format.ts";
 import { estimateOverLimit } from "./estimate.ts";
 

@@ -1,5 +1,5 @@
 /** Describes the state of the dashboard's connection, and problems of the limiter itself. Pure. */
-import { OVERLOAD_SHOWN_FOR, SHEDDING_SHOWN_FOR } from "../../../../shared/protocol/dashboard-stream.ts";
+import { OVERLOAD_SHOWN_FOR, SHEDDING_SHOWN_FOR } from "../../../../shared/hub/periods.ts";
 import { mergeShedding } from "../../../metrics/logic/shedding.ts";
 import { formatList, formatQuota, formatTimeOfDay } from "../phrases.ts";
 import type { State } from "./state.ts";

@@ -3,13 +3,8 @@
  * thousands of claims for each message would be too slow.
  */
 import { keepNewestChanges } from "../../../../shared/protocol/change.ts";
-import type {
-  AttributedRuleChange,
-  Counts,
-  LiveAnnouncement,
-  LiveMessage,
-  LiveRule,
-} from "../../../../shared/protocol/dashboard-stream.ts";
+import type { AttributedRuleChange } from "../../../../shared/protocol/manual-change.ts";
+import type { Counts, LiveAnnouncement, LiveMessage, LiveRule } from "../../../api/logic/dashboard-stream.ts";
 import { applyLimitedMessage, createCachedHistory } from "../clients/denial-history.ts";
 import { mergeTraffic, selectMinutes } from "../traffic/traffic.ts";
 import { getClaimId, getRuleKey, type State } from "./state.ts";

@@ -1,17 +1,17 @@
 /** The dashboard's state, built from the messages of the stream. Nothing here uses the clock or the DOM. */
 
 import type { ClientStatus } from "../../../../shared/client-status.ts";
+import { ClientChanges } from "../../../api/logic/client-changes.ts";
 import type {
   Accuracy,
   Counts,
-  DenialPeriodView,
   Keys,
   LimitedClients,
   LiveAnnouncement,
   LiveClient,
   LiveRule,
-} from "../../../../shared/protocol/dashboard-stream.ts";
-import { ClientChanges } from "../../../api/logic/client-changes.ts";
+} from "../../../api/logic/dashboard-stream.ts";
+import type { DenialPeriodView } from "../../../metrics/logic/messages.ts";
 import { GlobalView } from "../../logic/global-view.ts";
 import type { SelectedClient } from "../clients/selected-client.ts";
 import { Series } from "../traffic/series.ts";

@@ -4,12 +4,11 @@
  */
 import {
   type Counts,
-  type DenialPeriodView,
   LIMITED_SHOWN_MAX,
   type LimitedClients,
   type LiveMessage,
-  MINUTES_REPEATED_FOR,
-} from "../../../../shared/protocol/dashboard-stream.ts";
+} from "../../../api/logic/dashboard-stream.ts";
+import { type DenialPeriodView, MINUTES_REPEATED_FOR } from "../../../metrics/logic/messages.ts";
 
 export class StreamGaps {
   /** The gaps in the traffic of each minute. */

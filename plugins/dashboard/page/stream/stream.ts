@@ -1,8 +1,8 @@
 /** Reads the live stream while the page is open. Reconnects whenever the stream ends. */
 
-import type { LiveMessage } from "../../../../shared/protocol/dashboard-stream.ts";
-import { NOT_FOUND_MESSAGE } from "../../../../shared/status.ts";
+import { NOT_FOUND_MESSAGE } from "../../../../shared/protocol/not-found.ts";
 import { reviveUnlimited } from "../../../../shared/unlimited.ts";
+import type { LiveMessage } from "../../../api/logic/dashboard-stream.ts";
 import { parseErrorDetail } from "../admin.ts";
 import { EventStreamReader } from "./event-stream.ts";
 

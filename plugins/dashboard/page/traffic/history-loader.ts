@@ -1,6 +1,6 @@
 /** Loads the hubs' history when the page opens, and again whenever the stream has missed a part of it. */
 import { REGIONS } from "../../../../shared/places/region.ts";
-import type { Cell, HistoryView } from "../../../../shared/protocol/dashboard-stream.ts";
+import type { Cell, HistoryView } from "../../../metrics/logic/messages.ts";
 import { createCachedHistory, mergeHistory } from "../clients/denial-history.ts";
 import type { State } from "../stream/state.ts";
 import { Series } from "./series.ts";

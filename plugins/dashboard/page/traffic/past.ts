@@ -1,5 +1,5 @@
 /** Summarises the decisions of one minute or hour for the map and the statistics. Pure. */
-import type { Cell } from "../../../../shared/protocol/dashboard-stream.ts";
+import type { Cell } from "../../../metrics/logic/messages.ts";
 import type { DecisionTotals } from "./series.ts";
 
 export interface PastDecisions extends DecisionTotals {

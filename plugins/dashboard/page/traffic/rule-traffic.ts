@@ -1,6 +1,7 @@
 /** Keeps the traffic of each rule up to date. A rule's history is loaded once, and the stream supplies the later minutes. */
 import { REGIONS } from "../../../../shared/places/region.ts";
-import type { HistoryView, LiveMessage } from "../../../../shared/protocol/dashboard-stream.ts";
+import type { LiveMessage } from "../../../api/logic/dashboard-stream.ts";
+import type { HistoryView } from "../../../metrics/logic/messages.ts";
 import { createCachedHistory, mergeHistory } from "../clients/denial-history.ts";
 import type { CachedHistory } from "../stream/state.ts";
 import type { HistoryLoaderOptions } from "./history-loader.ts";

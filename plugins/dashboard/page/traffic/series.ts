@@ -1,5 +1,6 @@
 /** Requests per second by kind of decision, derived from counters that only grow. Pure. */
-import { type Counts, OUTCOMES } from "../../../../shared/protocol/dashboard-stream.ts";
+import type { Counts } from "../../../api/logic/dashboard-stream.ts";
+import { OUTCOMES } from "../../../metrics/logic/messages.ts";
 
 /** The number of seconds to keep. */
 export const SERIES_SECONDS = 120;

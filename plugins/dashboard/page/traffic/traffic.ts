@@ -1,5 +1,5 @@
 /** Sums the hubs' history into the bars of a time range. Pure. */
-import type { RuleMinute } from "../../../../shared/protocol/dashboard-stream.ts";
+import type { RuleMinute } from "../../../metrics/logic/messages.ts";
 import type { CachedHistory } from "../stream/state.ts";
 import type { Series } from "./series.ts";
 

@@ -1,7 +1,7 @@
 /** The overview: headline figures, the traffic chart, limited clients, rules, locations and accuracy. */
 import type { VNode } from "preact";
 import { REGIONS } from "../../../../shared/places/region.ts";
-import type { AccuracyStats } from "../../../../shared/protocol/dashboard-stream.ts";
+import type { AccuracyStats } from "../../../accuracy/logic/messages.ts";
 import { buildTableRows } from "../clients/client-table.ts";
 import { countDeniedSince, listManualChanges } from "../clients/denial-history.ts";
 import { HUB_LIST_MAX } from "../clients/limited-overview.ts";

@@ -2,9 +2,10 @@
 import type { VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { formatKey } from "../../../../shared/keys/display.ts";
-import type { AttributedRuleChange, LiveRule } from "../../../../shared/protocol/dashboard-stream.ts";
+import type { AttributedRuleChange } from "../../../../shared/protocol/manual-change.ts";
 import { LIMIT_MAX } from "../../../../shared/rules/bounds/limit-max.ts";
 import { formatDuration } from "../../../../shared/time.ts";
+import type { LiveRule } from "../../../api/logic/dashboard-stream.ts";
 import { changeRule, type UnconfirmedRuleChange } from "../admin.ts";
 import { formatCount, pluralize } from "../format.ts";
 import { formatAuthor, formatQuota, formatTimeOfDay } from "../phrases.ts";

@@ -2,7 +2,8 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { formatKey } from "../../../../shared/keys/display.ts";
-import type { AttributedRuleChange, LiveRule } from "../../../../shared/protocol/dashboard-stream.ts";
+import type { AttributedRuleChange } from "../../../../shared/protocol/manual-change.ts";
+import type { LiveRule } from "../../../api/logic/dashboard-stream.ts";
 import { formatCount, formatPercent } from "../format.ts";
 import { formatQuota } from "../phrases.ts";
 import { formatSettings } from "../rules/rule-settings.ts";

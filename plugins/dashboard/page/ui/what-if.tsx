@@ -2,7 +2,8 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { findAlgorithm, isConcurrencyLimit } from "../../../../shared/algorithms/table.ts";
-import type { DemandSummary, LiveRule } from "../../../../shared/protocol/dashboard-stream.ts";
+import type { DemandSummary } from "../../../accuracy/logic/messages.ts";
+import type { LiveRule } from "../../../api/logic/dashboard-stream.ts";
 import { formatQuota } from "../phrases.ts";
 import { buildProposal, getCustomerDemands } from "../rules/proposal.ts";
 import { describeWhatIf } from "../rules/what-if-text.ts";

@@ -8,7 +8,7 @@ import { LimitedClientSet } from "../../../../plugins/metrics/logic/limited-clie
 import { HOUR_MS, MINUTE_MS } from "../../../../plugins/metrics/logic/minutes.ts";
 import { encodeReport, type Report } from "../../../../plugins/metrics/logic/report.ts";
 import { retainAnnouncement } from "../../../../shared/protocol/announcements.ts";
-import type { ManualChangeView } from "../../../../shared/protocol/dashboard-stream.ts";
+import type { ManualChangeView } from "../../../../shared/protocol/manual-change.ts";
 import { after, type DurationMs, durationMs, type EpochMs, epochMs } from "../../../../shared/time.ts";
 import { MemoryRows } from "../../../../simulation/simulator/rows.ts";
 import { cases } from "../../../length.ts";

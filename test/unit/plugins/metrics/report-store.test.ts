@@ -10,7 +10,7 @@ import { REPORT_IDLE_MAX, Reporter } from "../../../../plugins/metrics/logic/rep
 import { REPORTER_RETENTION } from "../../../../plugins/metrics/logic/reports.ts";
 import { Tally } from "../../../../plugins/metrics/logic/tally.ts";
 import { REPORT_ROWS_BURST } from "../../../../plugins/metrics/report-store.ts";
-import { type FlushScheduler, POLL_INTERVAL } from "../../../../shared/hub/flush-scheduler.ts";
+import { type FlushScheduler, POLL_INTERVAL } from "../../../../shared/isolate/hub/flush-scheduler.ts";
 import { after, type EpochMs, epochMs, NEVER } from "../../../../shared/time.ts";
 import { cases } from "../../../length.ts";
 import { T0 } from "../../support/test-owner.ts";

@@ -1,8 +1,9 @@
 /** The dashboard combines the reports of all regional hubs into one view. */
 import { describe, expect, it } from "vitest";
+import type { Counts, LiveRule } from "../../../../../plugins/api/logic/dashboard-stream.ts";
 import { GlobalView } from "../../../../../plugins/dashboard/logic/global-view.ts";
 import { REGIONS, type Region } from "../../../../../shared/places/region.ts";
-import type { Counts, LiveRule, ManualChangeView } from "../../../../../shared/protocol/dashboard-stream.ts";
+import type { ManualChangeView } from "../../../../../shared/protocol/manual-change.ts";
 import type { EpochMs } from "../../../../../shared/time.ts";
 
 const T0 = Date.UTC(2026, 11, 24);

@@ -1,11 +1,9 @@
 /** Builds a dashboard state with rejected clients, as the live stream would. */
+
+import type { LimitedClients, LiveRule } from "../../../../../plugins/api/logic/dashboard-stream.ts";
 import { createState, type State } from "../../../../../plugins/dashboard/page/stream/state.ts";
 import { applyMessage } from "../../../../../plugins/dashboard/page/stream/state-updates.ts";
-import type {
-  DenialPeriodView,
-  LimitedClients,
-  LiveRule,
-} from "../../../../../shared/protocol/dashboard-stream.ts";
+import type { DenialPeriodView } from "../../../../../plugins/metrics/logic/messages.ts";
 
 export const T0 = Date.UTC(2026, 11, 24, 3, 12);
 const createRule = (name: string, limit: number): LiveRule => ({

@@ -10,9 +10,9 @@ import {
   LIMITED_SET_MAX,
   LimitedClientSet,
 } from "../../../../../plugins/metrics/logic/limited-client-set.ts";
+import type { LimitedSetDelta } from "../../../../../plugins/metrics/logic/messages.ts";
 import { limitedSetDeltaSchema } from "../../../../../plugins/metrics/logic/report.ts";
 import { decode, encode } from "../../../../../shared/protocol/codec.ts";
-import type { LimitedSetDelta } from "../../../../../shared/protocol/dashboard-stream.ts";
 import { after, durationMs, type EpochMs, epochMs, NEVER } from "../../../../../shared/time.ts";
 import { isFull } from "../../../../length.ts";
 

@@ -1,13 +1,13 @@
 /** The OpenMetrics output lists each family once, groups its samples, and escapes labels. */
 import { describe, expect, it } from "vitest";
 import packageJson from "../../../../../package.json" with { type: "json" };
+import { OUTCOMES } from "../../../../../plugins/metrics/logic/messages.ts";
 import { formatOpenMetrics, METRICS } from "../../../../../plugins/metrics/logic/openmetrics.ts";
 import { DEGRADED_CAUSES } from "../../../../../plugins/metrics/logic/outcomes.ts";
 import { decodeReport, encodeReport } from "../../../../../plugins/metrics/logic/report.ts";
 import { Reports } from "../../../../../plugins/metrics/logic/reports.ts";
 import { Tally } from "../../../../../plugins/metrics/logic/tally.ts";
 import { createRefusal } from "../../../../../shared/isolate/decision.ts";
-import { OUTCOMES } from "../../../../../shared/protocol/dashboard-stream.ts";
 import { VERSION } from "../../../../../shared/version.ts";
 import { CITY_PLACES } from "../../../../../simulation/simulator/plan.ts";
 import { World } from "../../../../../simulation/simulator/world.ts";

@@ -29,8 +29,8 @@ import {
 } from "../../../../../plugins/metrics/logic/reports.ts";
 import { Tally } from "../../../../../plugins/metrics/logic/tally.ts";
 import { USAGE_INTERVAL } from "../../../../../plugins/usage/logic/parts.ts";
-import { type OutboundMessage, POLL_INTERVAL } from "../../../../../shared/hub/flush-scheduler.ts";
 import { createRefusal, type Decision } from "../../../../../shared/isolate/decision.ts";
+import { type OutboundMessage, POLL_INTERVAL } from "../../../../../shared/isolate/hub/flush-scheduler.ts";
 import { type EpochMs, epochMs } from "../../../../../shared/time.ts";
 import { cases } from "../../../../length.ts";
 import { ruleWith } from "../../../shared/rules/rule-fixtures.ts";

@@ -1,7 +1,7 @@
 /** Which anchor an owner keeps in force, and running totals beyond 2^53, in a simulated world without faults. */
 import { describe, expect, it } from "vitest";
-import { parseAnchor } from "../../../../../shared/anchor.ts";
 import { getCalendarAlignment, getCalendarWindow } from "../../../../../shared/calendar.ts";
+import { parseAnchor } from "../../../../../shared/isolate/anchor.ts";
 import type { CommandAction } from "../../../../../shared/protocol/commands.ts";
 import { buildLimitFields } from "../../../../../shared/rules/policy.ts";
 import type { Rule } from "../../../../../shared/rules/rule.ts";

@@ -1,11 +1,12 @@
 /** The rows of the dashboard's table of clients. */
 import { describe, expect, it } from "vitest";
+import type { LiveRule } from "../../../../../../plugins/api/logic/dashboard-stream.ts";
 import { buildTableRows } from "../../../../../../plugins/dashboard/page/clients/client-table.ts";
 import { buildOverview } from "../../../../../../plugins/dashboard/page/snapshot.ts";
 import { createState } from "../../../../../../plugins/dashboard/page/stream/state.ts";
 import { applyMessage } from "../../../../../../plugins/dashboard/page/stream/state-updates.ts";
 import { HOUR_MS } from "../../../../../../plugins/dashboard/page/traffic/traffic.ts";
-import type { LiveRule, ManualChangeView } from "../../../../../../shared/protocol/dashboard-stream.ts";
+import type { ManualChangeView } from "../../../../../../shared/protocol/manual-change.ts";
 
 const NOW = Date.UTC(2026, 0, 10, 12, 30);
 

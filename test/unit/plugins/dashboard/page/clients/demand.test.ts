@@ -7,7 +7,7 @@ import {
 } from "../../../../../../plugins/dashboard/page/clients/demand.ts";
 import { listLimitedNow } from "../../../../../../plugins/dashboard/page/clients/denial-history.ts";
 import { applyMessage } from "../../../../../../plugins/dashboard/page/stream/state-updates.ts";
-import type { DenialPeriodView } from "../../../../../../shared/protocol/dashboard-stream.ts";
+import type { DenialPeriodView } from "../../../../../../plugins/metrics/logic/messages.ts";
 import { createStateWith, customer, NOW, T0 } from "../denial-fixtures.ts";
 
 describe("the forecast for an unblock", () => {

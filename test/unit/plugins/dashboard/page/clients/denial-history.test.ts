@@ -1,5 +1,6 @@
 /** The dashboard merges the denial periods and bans that the hubs of all regions report. */
 import { describe, expect, it } from "vitest";
+import type { LimitedClients, LiveRule } from "../../../../../../plugins/api/logic/dashboard-stream.ts";
 import { describeClientStatus } from "../../../../../../plugins/dashboard/page/clients/client-status.ts";
 import { buildTableRows } from "../../../../../../plugins/dashboard/page/clients/client-table.ts";
 import {
@@ -15,14 +16,9 @@ import { buildOverview } from "../../../../../../plugins/dashboard/page/snapshot
 import { createState, type State } from "../../../../../../plugins/dashboard/page/stream/state.ts";
 import { applyMessage } from "../../../../../../plugins/dashboard/page/stream/state-updates.ts";
 import { LimitedClientSet } from "../../../../../../plugins/metrics/logic/limited-client-set.ts";
+import type { DenialPeriodView, HistoryView } from "../../../../../../plugins/metrics/logic/messages.ts";
 import { parseTag } from "../../../../../../shared/keys/key.ts";
-import type {
-  DenialPeriodView,
-  HistoryView,
-  LimitedClients,
-  LiveRule,
-  ManualChangeView,
-} from "../../../../../../shared/protocol/dashboard-stream.ts";
+import type { ManualChangeView } from "../../../../../../shared/protocol/manual-change.ts";
 import { epochMs, NEVER } from "../../../../../../shared/time.ts";
 
 const T0 = Date.UTC(2026, 10, 25, 12);

@@ -1,17 +1,17 @@
 /** Applies the messages of the live stream to the dashboard's state. */
 import { describe, expect, it } from "vitest";
+import type {
+  Counts,
+  Keys,
+  LiveAnnouncement,
+  LiveRule,
+} from "../../../../../../plugins/api/logic/dashboard-stream.ts";
 import type { SelectedClient } from "../../../../../../plugins/dashboard/page/clients/selected-client.ts";
 import { buildOverview } from "../../../../../../plugins/dashboard/page/snapshot.ts";
 import { createState, type State } from "../../../../../../plugins/dashboard/page/stream/state.ts";
 import { applyMessage } from "../../../../../../plugins/dashboard/page/stream/state-updates.ts";
 import { SERIES_SECONDS } from "../../../../../../plugins/dashboard/page/traffic/series.ts";
-import type {
-  Counts,
-  KeyCount,
-  Keys,
-  LiveAnnouncement,
-  LiveRule,
-} from "../../../../../../shared/protocol/dashboard-stream.ts";
+import type { KeyCount } from "../../../../../../plugins/metrics/logic/messages.ts";
 
 const NOW = 1_700_000_000_000;
 const HASH = "0123456789abcdef0123456789abcdef";

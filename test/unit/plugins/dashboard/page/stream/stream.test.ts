@@ -1,7 +1,7 @@
 /** How the dashboard handles error responses to its request for the live stream. */
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { openLiveStream, type StreamStatus } from "../../../../../../plugins/dashboard/page/stream/stream.ts";
-import { NOT_FOUND_MESSAGE } from "../../../../../../shared/status.ts";
+import { NOT_FOUND_MESSAGE } from "../../../../../../shared/protocol/not-found.ts";
 
 afterEach(() => {
   vi.unstubAllGlobals();

@@ -1,7 +1,7 @@
 /** The sentences in the body of a rejection. */
 import { expect, it } from "vitest";
-import { describeLimit, describeWait } from "../../../shared/denial-text.ts";
-import { parseRules, type Rule } from "../../../shared/rules/rule.ts";
+import { describeLimit, describeWait } from "../../../../../shared/isolate/response/denial-text.ts";
+import { parseRules, type Rule } from "../../../../../shared/rules/rule.ts";
 
 it.each([
   [{ limit: 3, window: "1m" }, "3 requests per minute"],

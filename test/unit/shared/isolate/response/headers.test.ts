@@ -10,12 +10,16 @@ import {
   formatPolicyHeader,
   formatRateLimitHeader,
   type RemainingQuota,
-} from "../../../shared/headers.ts";
-import { buildProblemBody, buildUnavailableBody, formatRetryAfter } from "../../../shared/rejection.ts";
-import { LIMIT_MAX, RULE_NAME_MAX } from "../../../shared/rules/parsing/rule-schema.ts";
-import { durationMs, epochMs } from "../../../shared/time.ts";
-import { cases } from "../../length.ts";
-import { parseTestRules } from "./rules/rule-fixtures.ts";
+} from "../../../../../shared/isolate/response/headers.ts";
+import {
+  buildProblemBody,
+  buildUnavailableBody,
+  formatRetryAfter,
+} from "../../../../../shared/isolate/response/rejection.ts";
+import { LIMIT_MAX, RULE_NAME_MAX } from "../../../../../shared/rules/parsing/rule-schema.ts";
+import { durationMs, epochMs } from "../../../../../shared/time.ts";
+import { cases } from "../../../../length.ts";
+import { parseTestRules } from "../../rules/rule-fixtures.ts";
 
 const NOW = epochMs(1_700_000_000_000);
 /** Builds the remaining quota of the named rule, which resets after `seconds`. */

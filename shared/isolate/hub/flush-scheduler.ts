@@ -7,10 +7,10 @@
  *                          └───lost, refused────┘
  *
  * Messages have sequence numbers, so a duplicate counts only once. Messages to the hub also share its budget
- * (`report-budget.ts`).
+ * (`report-turns.ts`).
  */
-import { between, type DurationMs, durationMs, type EpochMs, NEVER } from "../time.ts";
-import { ReportTurns } from "./report-budget.ts";
+import { between, type DurationMs, durationMs, type EpochMs, NEVER } from "../../time.ts";
+import { ReportTurns } from "./report-turns.ts";
 
 /** The interval between two checks for data to send. */
 export const POLL_INTERVAL: DurationMs = durationMs(1_000);

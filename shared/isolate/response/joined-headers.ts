@@ -3,7 +3,7 @@
  * are lists (RFC 9651) and can hold both. If two quotas have the same name, the stricter one wins. The
  * stricter one also wins in headers that hold only one quota: `X-RateLimit-*` and those of draft-6.
  */
-import type { EpochMs } from "./time.ts";
+import type { EpochMs } from "../../time.ts";
 
 type QuotaHeaderFields = Record<string, string>;
 /** The headers of the origin's response. */

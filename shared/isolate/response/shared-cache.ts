@@ -2,7 +2,7 @@
  * Decides whether a shared cache, such as a CDN or a proxy, may serve a response to other clients (RFC 9111
  * and RFC 9213).
  */
-import type { EpochMs } from "./time.ts";
+import type { EpochMs } from "../../time.ts";
 
 interface ResponseHeaders {
   get(name: string): string | null;

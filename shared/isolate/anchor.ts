@@ -1,7 +1,7 @@
 /**
  * Parses a client's anchor: a date on which one of its calendar windows starts, such as the day of its subscription.
  */
-import { type Calendar, type ClientCalendar, getUtcOffset } from "./calendar.ts";
+import { type Calendar, type ClientCalendar, getUtcOffset } from "../calendar.ts";
 
 /** A `Date`, Unix time in milliseconds, or an ISO 8601 date with an optional time. */
 export type Anchor = Date | number | string;

@@ -11,12 +11,12 @@
  * An isolate without requests is disconnected, and its next request connects again.
  */
 
-import type { Client } from "../isolate/clients/client.ts";
-import type { LeaseRequest } from "../protocol/messages.ts";
-import { getReconnectDelay } from "../retry-policy.ts";
-import type { DurationMs } from "../time.ts";
-import { after, between, durationMs, type EpochMs, later, NEVER } from "../time.ts";
-import type { FeedCursor } from "./feed.ts";
+import type { FeedCursor } from "../../protocol/feed-cursor.ts";
+import type { LeaseRequest } from "../../protocol/messages.ts";
+import { getReconnectDelay } from "../../retry-policy.ts";
+import type { DurationMs } from "../../time.ts";
+import { after, between, durationMs, type EpochMs, later, NEVER } from "../../time.ts";
+import type { Client } from "../clients/client.ts";
 
 /** The age at which a connection is replaced. Opening one costs as much as any other Durable Object call. */
 export const WATCH_MIN: DurationMs = durationMs(26_250);

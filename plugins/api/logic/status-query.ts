@@ -1,6 +1,6 @@
 /** The request and the response of `POST /v1/status`. */
-import type { ClientStatus } from "../client-status.ts";
-import type { FoundBan } from "../rules/lists/network-table.ts";
+import type { ClientStatus } from "../../../shared/client-status.ts";
+import type { FoundBan } from "../../../shared/rules/lists/network-table.ts";
 
 /** The maximum number of clients in one request. Each takes up to four calls for each of its counters. */
 export const STATUS_CLIENTS_MAX = 50;

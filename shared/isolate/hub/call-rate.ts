@@ -2,7 +2,7 @@
  * How often an isolate is called. That decides what a context may hold if it is not known to be an HTTP
  * request in a Worker.
  */
-import { after, between, type DurationMs, durationMs, type EpochMs, later, NEVER } from "../time.ts";
+import { after, between, type DurationMs, durationMs, type EpochMs, later, NEVER } from "../../time.ts";
 import { BRIEF_WATCH } from "./watch-schedule.ts";
 
 /**

@@ -1,12 +1,12 @@
 /** `HEADERS = "near"`: a client gets at least two responses with quota headers before its first rejection. */
 import { expect, it } from "vitest";
-import { isNearLimit } from "../../../shared/headers.ts";
-import type { Decision } from "../../../shared/isolate/decision.ts";
-import { getRegion } from "../../../shared/places/region.ts";
-import { World } from "../../../simulation/simulator/world.ts";
-import { DEFAULT_POPS, resolvePops } from "../../../simulation/tools/pops.ts";
-import { seededRandom } from "../../../simulation/tools/random.ts";
-import { readRules } from "../../../simulation/tools/read-rules.ts";
+import type { Decision } from "../../../../../shared/isolate/decision.ts";
+import { isNearLimit } from "../../../../../shared/isolate/response/headers.ts";
+import { getRegion } from "../../../../../shared/places/region.ts";
+import { World } from "../../../../../simulation/simulator/world.ts";
+import { DEFAULT_POPS, resolvePops } from "../../../../../simulation/tools/pops.ts";
+import { seededRandom } from "../../../../../simulation/tools/random.ts";
+import { readRules } from "../../../../../simulation/tools/read-rules.ts";
 
 const WINDOW_MS = 60_000;
 /** Request rates, as multiples of the limit. */

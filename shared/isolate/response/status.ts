@@ -1,5 +1,5 @@
 /** The status of responses that the limiter sends in place of the origin. */
-import type { Decision } from "./isolate/decision.ts";
+import type { Decision } from "../decision.ts";
 import { getRejectionStatus } from "./rejection.ts";
 
 /**
@@ -16,9 +16,3 @@ export function getDenialStatus({ unavailable, isDenyListed, rule }: Decision): 
  * open, because a mistake in the rules must not cause an outage. Operators can choose to fail closed instead.
  */
 export const getBadConfigStatus = (failClosed: boolean): 503 | undefined => (failClosed ? 503 : undefined);
-
-/**
- * The API's message for unknown paths, and for all paths without a valid token. It must not change, because
- * released clients recognize a wrong token by it.
- */
-export const NOT_FOUND_MESSAGE = "there is nothing here";

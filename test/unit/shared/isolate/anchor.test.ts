@@ -2,7 +2,6 @@
 import fc from "fast-check";
 import { Temporal } from "temporal-polyfill";
 import { describe, expect, it } from "vitest";
-import { parseAnchor } from "../../../shared/anchor.ts";
 import {
   CALENDAR_UNITS,
   type CalendarUnit,
@@ -11,11 +10,12 @@ import {
   getCalendarWindow,
   MAX_WINDOW_LENGTH,
   MIN_WINDOW_LENGTH,
-} from "../../../shared/calendar.ts";
-import { epochMs, windowEnd, windowStart } from "../../../shared/time.ts";
-import { listBoundaries } from "../../../simulation/simulator/periods/calendar.ts";
-import { cases } from "../../length.ts";
-import "../support/seed.ts";
+} from "../../../../shared/calendar.ts";
+import { parseAnchor } from "../../../../shared/isolate/anchor.ts";
+import { epochMs, windowEnd, windowStart } from "../../../../shared/time.ts";
+import { listBoundaries } from "../../../../simulation/simulator/periods/calendar.ts";
+import { cases } from "../../../length.ts";
+import "../../support/seed.ts";
 
 const HOUR = 3_600_000;
 /** Clocks in Havana and Santiago change at midnight, and those on Lord Howe Island by half an hour. */

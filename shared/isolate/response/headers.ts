@@ -4,12 +4,12 @@
  *
  * Rule names are validated as tokens, so they need no escaping inside quotes.
  */
-import { type ClientCalendar, getCalendarAlignment } from "./calendar.ts";
-import { withLimit } from "./protocol/limit.ts";
-import { getCapacity } from "./rules/bounds/capacity.ts";
-import { isContentLengthCost } from "./rules/costs/response-cost.ts";
-import type { Rule } from "./rules/rule-types.ts";
-import { type EpochMs, NEVER, secondsUntil } from "./time.ts";
+import { type ClientCalendar, getCalendarAlignment } from "../../calendar.ts";
+import { withLimit } from "../../protocol/limit.ts";
+import { getCapacity } from "../../rules/bounds/capacity.ts";
+import { isContentLengthCost } from "../../rules/costs/response-cost.ts";
+import type { Rule } from "../../rules/rule-types.ts";
+import { type EpochMs, NEVER, secondsUntil } from "../../time.ts";
 
 type Policy = Pick<
   Rule,
@@ -212,22 +212,6 @@ export function buildOlderDraftHeaders(
       : { RateLimit: `limit=${limit}, remaining=${remaining}, reset=${reset}` }),
   };
 }
-
-/**
- * The quota headers to send: one of the IETF drafts, the `X-RateLimit-*` headers (`legacy`), those together
- * with draft-10 (`both`), draft-10 only for clients that are near a limit or rejected (`near`), or none.
- */
-export const HEADER_STYLES = [
-  "draft-10",
-  "draft-12",
-  "draft-7",
-  "draft-6",
-  "legacy",
-  "both",
-  "near",
-  "none",
-] as const;
-export type HeaderStyle = (typeof HEADER_STYLES)[number];
 
 /**
  * Formats the `x-onecount` header, which reports how the request was decided. `rule` is omitted if no rule

@@ -1,9 +1,9 @@
 import fc from "fast-check";
 import { parseList } from "structured-headers";
 import { describe, expect, it } from "vitest";
-import { joinHeaders, parseListMembers } from "../../../shared/joined-headers.ts";
-import { epochMs } from "../../../shared/time.ts";
-import { cases } from "../../length.ts";
+import { joinHeaders, parseListMembers } from "../../../../../shared/isolate/response/joined-headers.ts";
+import { epochMs } from "../../../../../shared/time.ts";
+import { cases } from "../../../../length.ts";
 
 const NOW = epochMs(1_700_000_000_000);
 const LIMITER_HEADERS = { "RateLimit-Policy": '"site";q=300;w=60', RateLimit: '"site";r=20;t=37' };

@@ -1,7 +1,7 @@
 /** The sentences that tell a rejected client its limit, and when to try again. */
 
-import type { Rule } from "./rules/rule.ts";
-import { encodeLimit } from "./unlimited.ts";
+import { formatCount } from "../../format-value.ts";
+import type { Rule } from "../../rules/rule.ts";
 
 type LimitTerms = Pick<Rule, "window" | "calendar" | "atOnce" | "cost" | "costBy" | "costAfter">;
 
@@ -12,9 +12,6 @@ const UNITS = [
   ["minute", 60_000],
   ["second", 1_000],
 ] as const;
-
-export const formatCount = (count: number, unit: string): string =>
-  `${encodeLimit(count)} ${unit}${count === 1 ? "" : "s"}`;
 
 /**
  * Formats a limit, such as `3 requests per minute`. It is in units if a request can cost more than 1.

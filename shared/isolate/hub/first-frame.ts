@@ -5,9 +5,9 @@
  * An isolate that has long been idle knows just as little, and allows one request before it has caught up. That adds up
  * only where there are many isolates, so only there does it wait again.
  */
-import type { FeedFrame } from "../protocol/messages.ts";
-import type { Rule } from "../rules/rule.ts";
-import { after, between, type DurationMs, durationMs, type EpochMs, earlier, NEVER } from "../time.ts";
+import type { FeedFrame } from "../../protocol/messages.ts";
+import type { Rule } from "../../rules/rule.ts";
+import { after, between, type DurationMs, durationMs, type EpochMs, earlier, NEVER } from "../../time.ts";
 
 /** An isolate counts as idle if it opened its last connection this long ago. */
 const IDLE_AFTER: DurationMs = durationMs(120_000);
@@ -23,9 +23,6 @@ const WOKEN_OWNERS_MAX = 16;
 
 /** The first of them are asked for quota. For a request from a banned network, each then costs two calls and four rows. */
 const ASKED_OWNERS_MAX = 4;
-
-/** A hub with this many connections reports that its region is crowded. */
-export const CROWDED_CONNECTIONS = 32;
 
 export class FirstFrameWait {
   #state: "unconnected" | "pending" | "failed" | "arrived" = "unconnected";
