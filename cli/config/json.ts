@@ -2,7 +2,6 @@
  * Parses JSON and records source positions. Like `wrangler deploy`, it accepts comments and trailing commas.
  */
 import {
-  createScanner,
   findNodeAtLocation,
   getNodeValue,
   type Node,
@@ -17,12 +16,6 @@ import type { Position, PositionLookup } from "./positions.ts";
 import { formatLookalikeHint } from "./text.ts";
 
 /**
- * The maximum nesting depth. Rules need at most 7 levels, and the parser overflows the stack somewhere above
- * 1,000.
- */
-const DEPTH_MAX = 100;
-
-/**
  * A top-level array is read as the field `rules`, so that the parser explains what to do with a list. Exits with a
  * one-line error if the text is invalid JSON, or is neither an object nor an array.
  */
@@ -35,23 +28,18 @@ export function readJson(
     const { line, column } = toPosition(lines, offset);
     return fail(`${file}, line ${line}, column ${column}: ${reason}${formatLookalikeHint(text, line)}`);
   };
-  const tooDeepOffset = findExcessiveNesting(text);
-  if (tooDeepOffset !== undefined) {
-    failAt(tooDeepOffset, `arrays and objects are nested more than ${DEPTH_MAX} levels deep`);
-  }
   const errors: ParseError[] = [];
-  const root = parseTree(text, errors, { allowTrailingComma: true });
+  const { root, value, duplicate } =
+    parseJson(text, errors) ?? fail(`${file}: arrays and objects are nested too deeply`);
   const [error] = errors;
   if (error !== undefined) {
     failAt(error.offset, formatErrorCode(printParseErrorCode(error.error)));
   }
-  const value: unknown = root === undefined ? undefined : getNodeValue(root);
   const isList = Array.isArray(value);
   const config = isList ? { rules: value } : value;
   if (root === undefined || !isTable(config)) {
     return fail(`${file}: expected an object, such as { "rules": { … } }`);
   }
-  const [duplicate] = findDuplicateKeyNodes(root);
   if (duplicate !== undefined) {
     failAt(
       duplicate.offset,
@@ -68,37 +56,31 @@ export function readJson(
 /** `ValueExpected` → `value expected`. */
 const formatErrorCode = (code: string): string => code.replace(/(?<=.)([A-Z])/g, " $1").toLowerCase();
 
-/**
- * Returns the offset of the first array or object that is nested too deeply. The parser is recursive and
- * would overflow the stack.
- */
-function findExcessiveNesting(text: string): number | undefined {
-  const scanner = createScanner(text, true);
-  let depth = 0;
-  while (scanner.getPosition() < text.length) {
-    scanner.scan();
-    const offset = scanner.getTokenOffset();
-    const first = text[offset];
-    if (first === "[" || first === "{") {
-      depth += 1;
-    } else if (first === "]" || first === "}") {
-      depth -= 1;
+interface ParsedJson {
+  readonly root: Node | undefined;
+  readonly value: unknown;
+  /** The first key that repeats an earlier key of its object. */
+  readonly duplicate: Node | undefined;
+}
+
+/** Returns `undefined` if the text is nested so deeply that the stack overflows. */
+function parseJson(text: string, errors: ParseError[] = []): ParsedJson | undefined {
+  try {
+    const root = parseTree(text, errors, { allowTrailingComma: true });
+    return { root, value: root && getNodeValue(root), duplicate: root && findDuplicateKeyNodes(root)[0] };
+  } catch (error) {
+    if (error instanceof RangeError) {
+      return undefined;
     }
-    if (depth > DEPTH_MAX) {
-      return offset;
-    }
+    throw error;
   }
-  return undefined;
 }
 
 /**
  * Returns a key that occurs twice in one object. Returns `undefined` if there is none, or if the text cannot
  * be parsed.
  */
-export function findDuplicateKey(text: string): string | undefined {
-  const root = findExcessiveNesting(text) === undefined ? parseTree(text) : undefined;
-  return root && findDuplicateKeyNodes(root)[0]?.value;
-}
+export const findDuplicateKey = (text: string): string | undefined => parseJson(text)?.duplicate?.value;
 
 /** Finds the keys that repeat an earlier key of the same object. */
 function findDuplicateKeyNodes(node: Node): readonly Node[] {

@@ -2,6 +2,7 @@
 import { readFileSync, statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { isTable } from "../../shared/rules/parsing/rule-schema.ts";
+import { decodeText } from "../terminal/text.ts";
 
 type Table = Readonly<Record<string, unknown>>;
 
@@ -34,7 +35,7 @@ export function readManifest(folder: string): Manifest {
 
 function readJsonTable(file: string): Table {
   try {
-    return asTable(JSON.parse(readFileSync(file, "utf8").replace(/^\ufeff/, "")));
+    return asTable(JSON.parse(decodeText(readFileSync(file))));
   } catch {
     return {};
   }

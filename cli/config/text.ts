@@ -1,9 +1,8 @@
-/**
- * Reads a file as UTF-8, the only encoding that `wrangler` and the bundler support. For another encoding, the
- * error names that encoding.
- */
-import { readFileSync, statSync } from "node:fs";
-import { fail, formatFileError } from "../terminal/run.ts";
+/** Reads a file that Wrangler or the bundler reads too. They support only UTF-8. */
+import { statSync } from "node:fs";
+import { fail } from "../terminal/run.ts";
+import { createDecoder, decodeOrFail, readBytes } from "../terminal/text.ts";
+import { isFile } from "./manifest.ts";
 
 /**
  * The maximum file size. 64 rules with the longest allowed IP address lists, one address per line, take 7 MB.
@@ -12,19 +11,16 @@ const MAX_FILE_MB = 8;
 
 /** Exits with a one-line error if the file cannot be read. Strips a byte order mark. */
 export function readUtf8(file: string): string {
+  const mb = isFile(file) ? Math.ceil(statSync(file).size / 2 ** 20) : 0;
+  if (mb > MAX_FILE_MB) {
+    fail(`${file}: the file has ${mb} MB, and the maximum is ${MAX_FILE_MB} MB`);
+  }
+
   const bytes = readBytes(file);
-  const wide = detectWideEncoding(bytes);
-  if (wide !== undefined) {
-    return fail(`${file}: the file is encoded as ${wide}. Save it as UTF-8`);
-  }
-  try {
-    return new TextDecoder("utf-8", { fatal: true }).decode(bytes);
-  } catch {
-    const line = 1 + splitLines(bytes).findIndex((text) => !isUtf8(text));
-    return fail(
-      `${file}, line ${line}: a character is not valid UTF-8. The encoding may be Windows-1252. Save the file as UTF-8`,
-    );
-  }
+  const text = decodeOrFail(file, bytes);
+  return createDecoder(bytes).encoding === "utf-8"
+    ? text
+    : fail(`${file}: the file is encoded as UTF-16. Save it as UTF-8`);
 }
 
 /**
@@ -40,50 +36,4 @@ export function formatLookalikeHint(text: string, line: number): string {
   return code === undefined
     ? ""
     : `. The line contains U+${code}, which only looks like a plain space or quote`;
-}
-
-function readBytes(file: string): Buffer {
-  try {
-    const { size } = statSync(file);
-    const mb = Math.ceil(size / 2 ** 20);
-    if (mb <= MAX_FILE_MB) {
-      return readFileSync(file);
-    }
-    return fail(`${file}: the file has ${mb} MB, and the maximum is ${MAX_FILE_MB} MB`);
-  } catch (error) {
-    if (error instanceof Error && "code" in error) {
-      fail(formatFileError(file, error));
-    }
-    throw error;
-  }
-}
-
-/**
- * Detects UTF-16 and UTF-32 by the byte order mark, or by the zero bytes of the first characters, which are
- * assumed to be ASCII.
- */
-function detectWideEncoding(bytes: Buffer): string | undefined {
-  const start = [...bytes.subarray(0, 4)];
-  const [first, second] = start;
-  const hasBom = (first === 0xff && second === 0xfe) || (first === 0xfe && second === 0xff);
-  const zeros = start.filter((byte) => byte === 0).length;
-  if (zeros > (hasBom ? 1 : 2) || (first === 0 && second === 0)) {
-    return "UTF-32";
-  }
-  return hasBom || zeros > 0 ? "UTF-16" : undefined;
-}
-
-const splitLines = (bytes: Buffer): readonly Buffer[] =>
-  bytes
-    .toString("latin1")
-    .split("\n")
-    .map((line) => Buffer.from(line, "latin1"));
-
-function isUtf8(bytes: Buffer): boolean {
-  try {
-    new TextDecoder("utf-8", { fatal: true }).decode(bytes);
-    return true;
-  } catch {
-    return false;
-  }
 }

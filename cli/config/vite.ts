@@ -1,6 +1,6 @@
 /** Finds out whether Cloudflare's Vite plugin builds a Worker. */
-import { readFileSync } from "node:fs";
 import { dirname, join, relative, resolve, sep } from "node:path";
+import { decodeText, readBytes } from "../terminal/text.ts";
 import { isFile, readManifest } from "./manifest.ts";
 import { listEntries } from "./project-files.ts";
 
@@ -15,7 +15,7 @@ const hasPluginInConfig = (folder: string, ...texts: string[]): boolean =>
     if (!/^vite\.config\.[cm]?[jt]s$/.test(name) || !isFile(file)) {
       return false;
     }
-    const config = readFileSync(file, "utf8");
+    const config = decodeText(readBytes(file));
     return [VITE_PLUGIN, ...texts].every((text) => config.includes(text));
   });
 

@@ -5,7 +5,7 @@
 
 import { readFileSync } from "node:fs";
 import { basename, dirname, join, relative, resolve } from "node:path";
-import { readText } from "../terminal/run.ts";
+import { decodeText, readBytes } from "../terminal/text.ts";
 import { lacksWorker } from "./cf/syntax.ts";
 import { findUp, isFile } from "./manifest.ts";
 
@@ -44,7 +44,7 @@ export function findGeneratedConfig(folder: string): string | undefined {
     return undefined;
   }
   try {
-    const { configPath } = JSON.parse(readFileSync(redirect, "utf8")) as { configPath?: unknown };
+    const { configPath } = JSON.parse(decodeText(readFileSync(redirect))) as { configPath?: unknown };
     return typeof configPath === "string" ? resolve(dirname(redirect), configPath) : undefined;
   } catch {
     // Wrangler itself reports an invalid redirect file before it deploys anything.
@@ -59,7 +59,7 @@ export const isCfConfig = (file: string): boolean => basename(file) === CF_CONFI
 
 export function findCfConfig(folder: string): string | undefined {
   const file = join(folder, CF_CONFIG);
-  return isFile(file) && !lacksWorker(readText(file)) ? file : undefined;
+  return isFile(file) && !lacksWorker(decodeText(readBytes(file))) ? file : undefined;
 }
 
 /**

@@ -1,6 +1,4 @@
 /** `export --keys`: finds the keys of the entries that are stored under an earlier secret. */
-import { readFileSync } from "node:fs";
-import { TextDecoder } from "node:util";
 import * as v from "valibot";
 import { splitIntoBatches } from "../../client/lists.ts";
 import { IMPORT_ENTRIES_MAX } from "../../plugins/api/lists/list-schemas.ts";
@@ -9,8 +7,8 @@ import { KEY_TEXT_MAX } from "../../worker/operations/request-bounds.ts";
 import { type CommonValues, callApi, parseResponse } from "../remote/connection.ts";
 import { formatNumber } from "../terminal/columns.ts";
 import { withProgress } from "../terminal/progress.ts";
-import { fail, formatFileError } from "../terminal/run.ts";
-import { detectEncoding } from "../traffic/logs/input/text.ts";
+import { fail } from "../terminal/run.ts";
+import { readText } from "../terminal/text.ts";
 
 export interface ExportedEntry {
   readonly rule: string;
@@ -22,14 +20,7 @@ const hashesSchema = v.object({ hashes: v.array(v.object({ key: v.string(), hash
 
 /** Reads one key from each line. `-` is standard input. */
 export function readKeysFile(file: string): readonly string[] {
-  let bytes: Buffer;
-  try {
-    bytes = readFileSync(file === "-" ? 0 : file);
-  } catch (error) {
-    fail(formatFileError(file, error));
-  }
-
-  const lines = new TextDecoder(detectEncoding(bytes)).decode(bytes).split(/\r\n?|\n/);
+  const lines = readText(file).split(/\r\n?|\n/);
   const tooLong = lines.findIndex((line) => line.length > KEY_TEXT_MAX);
   if (tooLong >= 0) {
     fail(`--keys, line ${tooLong + 1}: expected one key of at most ${KEY_TEXT_MAX} characters`);

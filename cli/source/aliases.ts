@@ -1,9 +1,9 @@
 /** Reads a project's import aliases: `imports` in package.json, and `paths` and `baseUrl` in its TypeScript configurations. */
-import { readFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { parse } from "jsonc-parser";
 import { findUp, isFile, readManifest } from "../config/manifest.ts";
 import { listEntries } from "../config/project-files.ts";
+import { decodeText, readBytes } from "../terminal/text.ts";
 
 export interface Alias {
   /** A specifier, with at most one `*`. */
@@ -41,7 +41,7 @@ function readPaths(config: string): readonly Alias[] {
       continue;
     }
     const folder = dirname(file);
-    const { compilerOptions, extends: bases } = Object(parse(readFileSync(file, "utf8")));
+    const { compilerOptions, extends: bases } = Object(parse(decodeText(readBytes(file))));
     const { paths, baseUrl } = Object(compilerOptions);
     if (typeof baseUrl === "string") {
       root ??= resolve(folder, baseUrl);

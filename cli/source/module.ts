@@ -2,6 +2,7 @@
 import { readFileSync } from "node:fs";
 import { parseModule, type SyntaxTree } from "../syntax/parse.ts";
 import { getSpecifier, listNodes, type NodePath, type SyntaxNode } from "../syntax/syntax.ts";
+import { decodeText } from "../terminal/text.ts";
 
 /**
  * Matches comments and template literals, which are stripped because they may contain text that looks like
@@ -23,7 +24,7 @@ export class SourceModule {
 
   /** Empty if the file is unreadable. A bundler cannot include such a file either. */
   get text(): string {
-    this.#text ??= orUndefined(() => readFileSync(this.path, "utf8")) ?? "";
+    this.#text ??= orUndefined(() => decodeText(readFileSync(this.path))) ?? "";
     return this.#text;
   }
 

@@ -3,7 +3,6 @@
  *
  * Every command exits with 0 on success. On failure it prints one line to stderr and exits with 1.
  */
-import { readFileSync } from "node:fs";
 import { type ParseArgsConfig, parseArgs } from "node:util";
 import { quote } from "../../shared/quote.ts";
 
@@ -104,15 +103,6 @@ const FILE_ERRORS: Readonly<Record<string, string>> = {
 export function formatFileError(path: string, error: unknown): string {
   const code = error instanceof Error && "code" in error ? String(error.code) : "";
   return `cannot read ${path}: ${FILE_ERRORS[code] ?? getErrorMessage(error)}`;
-}
-
-/** Reads a text file. Ends the command with a one-line error if the file cannot be read. */
-export function readText(path: string): string {
-  try {
-    return readFileSync(path, "utf8");
-  } catch (error) {
-    return fail(formatFileError(path, error));
-  }
 }
 
 /** Returns the message of any thrown value. */

@@ -1,6 +1,7 @@
 /** Parses and validates the simulator's command line. */
 
-import { fail, parseOptions, readText } from "../../cli/terminal/run.ts";
+import { fail, parseOptions } from "../../cli/terminal/run.ts";
+import { readText } from "../../cli/terminal/text.ts";
 import { parseIntegerOption } from "../../cli/terminal/values.ts";
 import { quote } from "../../shared/quote.ts";
 import { getCommitSeed, readCommitHash } from "./commit-seed.ts";

@@ -1,6 +1,7 @@
 /** Reads any number of access logs, of any format and size, as one stream of requests. */
 import { statSync } from "node:fs";
 import { fail, formatFileError } from "../../terminal/run.ts";
+import { formatInputName, NOT_TEXT, STDIN } from "../../terminal/text.ts";
 import { RECORD_CHARS_MAX } from "./bounds.ts";
 import type { LogEntry } from "./entry.ts";
 import { ClientResolver } from "./fields/client-resolver.ts";
@@ -10,9 +11,8 @@ import { MaskDetector } from "./fields/masking.ts";
 import { ProxyDetector } from "./fields/proxies.ts";
 import { GRAPHQL_FORMAT } from "./formats/json-formats.ts";
 import type { ParseResult } from "./formats/line-format.ts";
-import { formatLogName, readLogBytes, STDIN } from "./input/source.ts";
+import { readLogText } from "./input/source.ts";
 import { createSplitter } from "./input/split.ts";
-import { decodeText } from "./input/text.ts";
 import { LineReader } from "./line-reader.ts";
 import type { FileSummary, LogSummary } from "./summary.ts";
 import { LineTally } from "./tally.ts";
@@ -120,7 +120,7 @@ async function readFile(
     }
     onProgress(tally.parsed + tally.leftOut);
   };
-  for await (const text of decodeText(readLogBytes(path, () => `line ${lastLine}`))) {
+  for await (const text of readLogText(path, () => `line ${lastLine}`)) {
     lineSplitter.push(text);
     await flush(false);
   }
@@ -148,7 +148,10 @@ function explainNoRequests({ path, kind, lines, reasons }: FileSummary): string 
   const [reason] = reasons;
   const [first] = reason?.shown ?? [];
   if (reason === undefined || first === undefined) {
-    return `${formatLogName(path)} ${kind === EMPTY ? "is empty" : "has a header but no requests"}`;
+    return `${formatInputName(path)} ${kind === EMPTY ? "is empty" : "has a header but no requests"}`;
   }
-  return `${formatLogName(path)} has no usable lines (${lines} skipped); line ${first.lineNumber}: ${reason.problem}: ${first.text}`;
+  if (first.text.includes("\\x00")) {
+    return `${formatInputName(path)} ${NOT_TEXT}`;
+  }
+  return `${formatInputName(path)} has no usable lines (${lines} skipped); line ${first.lineNumber}: ${reason.problem}: ${first.text}`;
 }

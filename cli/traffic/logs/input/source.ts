@@ -1,5 +1,5 @@
 /**
- * Streams the bytes of a log from a file or standard input. Compression is detected from the magic bytes, not
+ * Streams the text of a log from a file or standard input. Compression is detected from the magic bytes, not
  * from the file name. Memory use is constant, however large the content is.
  */
 import { createReadStream } from "node:fs";
@@ -7,30 +7,23 @@ import { pipeline } from "node:stream";
 import { createGunzip } from "node:zlib";
 import { quotePath } from "../../../config/tool.ts";
 import { fail, formatFileError } from "../../../terminal/run.ts";
+import { createDecoder, formatInputName, STDIN } from "../../../terminal/text.ts";
 import { decompressZstd } from "./zstd.ts";
-
-export const STDIN = "-";
 
 interface Compression {
   readonly name: string;
   readonly magic: string;
-  /** Absent if Node has no decoder for the format. */
-  readonly decompress?: ((bytes: AsyncIterable<Buffer>) => AsyncIterable<Buffer>) | undefined;
-  /** The first version of Node that has a decoder. */
-  readonly since?: string;
+  /** Absent if the format is only recognized. */
+  readonly decompress?: (bytes: AsyncIterable<Buffer>) => AsyncIterable<Buffer>;
   /** The shell command that decompresses the format to standard output. */
   readonly command: string;
 }
 
 const COMPRESSIONS: readonly Compression[] = [
   { name: "gzip", magic: "1f8b", decompress: gunzip, command: "gzip -dc" },
-  {
-    name: "zstd",
-    magic: "28b52ffd",
-    decompress: decompressZstd,
-    since: "22.15",
-    command: "zstd -dc",
-  },
+  { name: "zstd", magic: "28b52ffd", decompress: decompressZstd, command: "zstd -dc" },
+  // pzstd starts its files with a skippable frame.
+  { name: "zstd", magic: "502a4d18", decompress: decompressZstd, command: "zstd -dc" },
   { name: "bzip2", magic: "425a68", command: "bzip2 -dc" },
   { name: "xz", magic: "fd377a585a", command: "xz -dc" },
   { name: "zip", magic: "504b0304", command: "unzip -p" },
@@ -43,10 +36,10 @@ const HEAD_BYTES = 262;
 const LAYERS_MAX = 2;
 
 /**
- * Yields the decompressed bytes. Exits if they cannot be read to the end. `describePosition` supplies the
+ * Yields the text chunk by chunk. Exits if it cannot be read to the end. `describePosition` supplies the
  * position for that error message.
  */
-export async function* readLogBytes(path: string, describePosition: () => string): AsyncGenerator<Buffer> {
+export async function* readLogText(path: string, describePosition: () => string): AsyncGenerator<string> {
   const layers: Compression[] = [];
   let bytes: AsyncIterable<Buffer> =
     path === STDIN ? process.stdin : createReadStream(path, { highWaterMark: CHUNK_BYTES });
@@ -57,7 +50,12 @@ export async function* readLogBytes(path: string, describePosition: () => string
       const compression = layers.length < LAYERS_MAX ? detectCompression(head) : undefined;
       if (compression === undefined) {
         rejectBinaryFormats(path, head, layers);
-        break;
+        const decoder = createDecoder(head);
+        for await (const chunk of bytes) {
+          yield decoder.decode(chunk, { stream: true });
+        }
+        yield decoder.decode();
+        return;
       }
       if (compression.decompress === undefined) {
         rejectCompression(path, compression);
@@ -65,7 +63,6 @@ export async function* readLogBytes(path: string, describePosition: () => string
       layers.push(compression);
       bytes = compression.decompress(bytes);
     }
-    yield* bytes;
   } catch (error) {
     // Only I/O and decompression errors have a `code`. Rethrow all others.
     if (!(error instanceof Error && "code" in error)) {
@@ -83,14 +80,10 @@ function gunzip(bytes: AsyncIterable<Buffer>): AsyncIterable<Buffer> {
 const detectCompression = (head: Buffer): Compression | undefined =>
   COMPRESSIONS.find(({ magic }) => head.toString("hex", 0, magic.length / 2) === magic);
 
-function rejectCompression(path: string, { name, since, command }: Compression): never {
-  const advice =
-    since === undefined
-      ? "Decompress it first"
-      : `Use Node ${since} or later (this is ${process.versions.node}), or decompress it first`;
+function rejectCompression(path: string, { name, command }: Compression): never {
   const file = path === STDIN ? "FILE" : quotePath(path);
   return fail(
-    `${formatLogName(path)} is compressed with ${name}. ${advice}: ${command} ${file} | npx --no-install onecount replay -`,
+    `${formatInputName(path)} is compressed with ${name}. Decompress it first: ${command} ${file} | npx --no-install onecount replay -`,
   );
 }
 
@@ -102,11 +95,11 @@ function rejectBinaryFormats(path: string, head: Buffer, layers: readonly Compre
     const steps = layers.map(({ command }, index) => (index === 0 ? `${command} ${file}` : command));
     const extract = [...steps, `tar -xOf ${steps.length === 0 ? file : "-"}`].join(" | ");
     fail(
-      `${formatLogName(path)} is a tar archive. Extract it first: ${extract} | npx --no-install onecount replay -`,
+      `${formatInputName(path)} is a tar archive. Extract it first: ${extract} | npx --no-install onecount replay -`,
     );
   }
   if (head.toString("latin1", 0, 4) === "PAR1") {
-    fail(`${formatLogName(path)} is a Parquet file. Export it as CSV or JSON.`);
+    fail(`${formatInputName(path)} is a Parquet file. Export it as CSV or JSON.`);
   }
 }
 
@@ -147,12 +140,10 @@ function describeReadError(
   position: string,
 ): string {
   const code = String(error.code);
-  if (compression === undefined || !/^(?:Z_|ZSTD)/i.test(code)) {
-    return formatFileError(formatLogName(path), error);
+  if (compression === undefined || !code.startsWith("Z_")) {
+    return formatFileError(formatInputName(path), error);
   }
   const suffix = compression.name === "gzip" ? "gz" : "zst";
   const isTruncated = code === "Z_BUF_ERROR";
-  return `cannot read ${formatLogName(path)}: the .${suffix} file is ${isTruncated ? "truncated" : "corrupt"} (after ${position})`;
+  return `cannot read ${formatInputName(path)}: the .${suffix} file is ${isTruncated ? "truncated" : "corrupt"} (after ${position})`;
 }
-
-export const formatLogName = (path: string): string => (path === STDIN ? "standard input" : path);

@@ -115,15 +115,12 @@ describe.each(Object.entries(FORMATS))("%s", (name, { kind, has = "", hasMillise
   test("yields the same requests with other line endings, encodings and compression", async () => {
     const bytes = readSample(name);
     const text = bytes.toString();
-    const utf16 = Buffer.from(text, "utf16le");
     const saved: Readonly<Record<string, string | Buffer>> = {
       CRLF: text.replaceAll("\n", "\r\n"),
       CR: text.replaceAll("\n", "\r"),
       "a byte-order mark": `\ufeff${text}`,
       "UTF-16": Buffer.from(`\ufeff${text}`, "utf16le"),
-      "UTF-16 without a byte-order mark": utf16,
       "UTF-16BE": Buffer.from(`\ufeff${text}`, "utf16le").swap16(),
-      "UTF-16BE without a byte-order mark": Buffer.from(text, "utf16le").swap16(),
       "no final newline": text.trimEnd(),
       "extra empty lines": `\n\n${text}\n\n`,
       "compressed twice": gzipSync(gzipSync(bytes)),

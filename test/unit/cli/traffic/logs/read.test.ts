@@ -21,7 +21,7 @@ describe("a compressed log", () => {
     expect(await readClients(members)).toEqual(["203.0.113.9", "203.0.113.10"]);
   });
 
-  test.runIf("zstdCompressSync" in zlib)("may use zstd, with any number of frames", async () => {
+  test("may use zstd, with any number of frames", async () => {
     const members = Buffer.concat([
       zlib.zstdCompressSync(`${LINE}\n`),
       zlib.zstdCompressSync(lineFrom("203.0.113.10")),
@@ -36,6 +36,12 @@ describe("a compressed log", () => {
     expect([clients.length, new Set(clients).size, clients.at(-1)]).toEqual([500, 500, "192.0.1.243"]);
     await expect(readText(many.subarray(0, many.length - 9))).rejects.toThrow(/the \.zst file is truncated/);
     await expect(readText(many.fill(0xff, 20, 60))).rejects.toThrow(/the \.zst file is corrupt/);
+  });
+
+  test("may start with a skippable frame, as pzstd writes it", async () => {
+    const skippable = Buffer.from("502a4d180400000000000000", "hex");
+    const log = Buffer.concat([skippable, zlib.zstdCompressSync(LINE)]);
+    expect(await readClients(log)).toEqual(["203.0.113.9"]);
   });
 
   test("in an unsupported format is rejected with a command that unpacks it", async () => {
@@ -63,6 +69,12 @@ describe("a compressed log", () => {
     damaged.fill(0xff, 20, 60);
     await expect(readText(damaged)).rejects.toThrow(/the \.gz file is corrupt/);
   });
+});
+
+test("a log in UTF-16 without a byte-order mark is rejected with that cause", async () => {
+  const bytes = Buffer.from(`${LINE}\n${LINE}\n`, "utf16le");
+  await expect(readText(bytes)).rejects.toThrow("UTF-16 without a byte-order mark");
+  await expect(readText(bytes.swap16())).rejects.toThrow("UTF-16 without a byte-order mark");
 });
 
 describe("lines that are not requests", () => {
