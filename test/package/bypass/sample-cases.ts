@@ -189,12 +189,6 @@ const MANUAL: Readonly<Record<string, Case | Case[]>> = {
   "docs/guides/testing.md: Test your limits": { ...DEMO, work: "new Response(request.url)" },
   "docs/reference/configuration.md: Add a plug-in": { ...HELLO, rule: "requests", allowed: 100 },
   "docs/reference/dashboard.md: Without `init`": { ...DEMO, ...HELLO },
-  "docs/reference/rules.md: Where a rule applies": {
-    rule: "invites",
-    allowed: 5,
-    request: { body: "{}" },
-    work: "202",
-  },
   "docs/reference/rules.md: Limit open WebSockets": {
     rule: "sockets",
     allowed: 3,
@@ -358,6 +352,5 @@ export const WITHOUT_CLIENTS: Readonly<Record<string, string>> = {
     "it adds the limiter's Worker to another sample",
   "docs/operations/removing.md: 2. Remove the code": "it has no limiter",
   "docs/reference/http-api.md: Enable the API": "it applies no rule to its handler",
-  "docs/reference/typescript-api.md: connectLimiter": "the limiter's Worker",
   "examples/nightly-job/src/index.ts": "a queue consumer",
 };
