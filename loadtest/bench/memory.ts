@@ -1,109 +1,107 @@
-/** Measures the memory of one isolate's counters after millions of clients. */
-import { execFile } from "node:child_process";
-import { promisify } from "node:util";
+/** Measures the memory of one isolate's counters in workerd, with many quiet clients and with many busy ones. */
+import { writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { LATEST_FEATURES } from "../../cli/config/wrangler-version.ts";
 import { formatNumber } from "../../cli/terminal/columns.ts";
-import { ClientStore } from "../../shared/isolate/clients/clients.ts";
-import { RequestDecider } from "../../shared/isolate/request-decider.ts";
-import { KeyHasher } from "../../shared/keys/key.ts";
-import type { RequestAttributes } from "../../shared/request/attributes.ts";
-import { ParsedRequest } from "../../shared/rules/keys/parsed-request.ts";
-import { KeyExtractor } from "../../shared/rules/keys/request-key.ts";
-import { RuleSet } from "../../shared/rules/rule-set.ts";
-import { epochMs } from "../../shared/time.ts";
-import { readRules } from "../../simulation/tools/read-rules.ts";
-import { getClientAddress, LIMIT, WINDOW_S } from "./addresses.ts";
+import { bundle } from "../cluster/bundle.ts";
+import { buildWorkerdConfig, NO_INTERNET, socket, worker } from "../cluster/config.ts";
+import { Heaps } from "../cluster/heap.ts";
+import { HOST } from "../cluster/ports.ts";
+import { startWorkerd } from "../cluster/workerd-process.ts";
 import { atMost, createOutcome, fixed, type Outcome, tabulate } from "./benchmark.ts";
+import { type Scope, withScope } from "./scope.ts";
 
-const CLIENT_COUNTS = [1_000_000, 10_000_000];
-/** Another isolate handles this many clients first, so that compiled code is not counted. */
-const WARM_UP_CLIENTS = 2_000;
-
-interface Reading {
-  readonly clients: number;
-  readonly megabytes: number;
+/** Quiet clients send one request. Busy clients send `requests`, which takes them above their threshold. */
+interface Traffic {
+  readonly quiet: number;
+  readonly busy: number;
+  readonly requests: number;
 }
 
-/** Runs this file in a child process, which can force garbage collection. */
-export async function bench(): Promise<Outcome> {
-  const { stdout } = await promisify(execFile)(process.execPath, ["--expose-gc", import.meta.filename]);
-  const [few, many] = JSON.parse(stdout) as [Reading, Reading];
-  // The client table alone is larger, so a smaller reading is wrong, and must not meet the goals.
-  if (few.megabytes < 1) {
-    throw new Error(`implausible reading: ${few.megabytes} MB`);
-  }
-  const table = tabulate([few, many], {
-    clients: ({ clients }) => formatNumber(clients),
-    MB: ({ megabytes }) => fixed(megabytes),
-  });
-  return createOutcome(["Memory of one isolate's counters", table], { readings: [few, many] }, [
-    atMost("at most 16 MB after 10 million clients", many.megabytes, 16),
-    atMost(
-      "10 million clients take at most 1.05 times as much as 1 million",
-      many.megabytes / few.megabytes,
-      1.05,
-    ),
-  ]);
-}
+/** This compiles the code, and its reading is subtracted from the others. */
+const WARM_UP: Traffic = { quiet: 1_000, busy: 100, requests: 20 };
 
-const REQUEST: Omit<RequestAttributes, "client"> = {
-  method: "GET",
-  hostname: "example.com",
-  pathname: "/",
-  country: undefined,
-  asn: undefined,
-  header: () => undefined,
-  cookie: () => [],
-  query: () => [],
-};
+const CASES = {
+  fewQuiet: { quiet: 30_000, busy: 0, requests: 0 },
+  quiet: { quiet: 1_000_000, busy: 0, requests: 0 },
+  moreQuiet: { quiet: 10_000_000, busy: 0, requests: 0 },
+  busy: { quiet: 0, busy: 30_000, requests: 20 },
+  both: { quiet: 1_000_000, busy: 30_000, requests: 20 },
+  fullHistories: { quiet: 1_000_000, busy: 30_000, requests: 70 },
+} satisfies Record<string, Traffic>;
 
-/** Returns a function that decides one request of the client with the given index. */
-function createIsolate(): (client: number) => void {
-  const rules = readRules([
-    { match: { path: "/**" }, limit: LIMIT, threshold: LIMIT, window: `${WINDOW_S}s` },
-  ]);
-  const secret = new Uint32Array([1, 2, 3, 4, 5, 6, 7, 8]);
-  const hashers = rules.map(({ version }) => new KeyHasher(secret, version));
-  const clients = new ClientStore({ isolate: "0123456789abcdef", seed: 1, pop: "LHR", rules, hashers });
-  const decider = new RequestDecider(clients, { enforce: true });
-  const extractors = rules.map((rule) => new KeyExtractor(rule));
-  const matching = RuleSet.empty(rules).withRule(0);
-  const now = epochMs(Date.now());
-  return (client) =>
-    decider.decide(
-      matching,
-      new ParsedRequest(extractors, { client: getClientAddress(client), ...REQUEST }),
-      now,
-    );
-}
+type Case = keyof typeof CASES;
 
-async function readMegabytes(): Promise<number> {
-  // Buffers and weakly held objects are freed only by a later collection.
-  for (let pass = 0; pass < 3; pass++) {
-    globalThis.gc?.();
-    await new Promise(setImmediate);
-  }
-  const { heapUsed, external } = process.memoryUsage();
-  return (heapUsed + external) / 1e6;
-}
+const COMPATIBILITY = { compatibilityDate: LATEST_FEATURES.compatibilityDate, compatibilityFlags: [] };
+const WAKE_INTERVAL_MS = 100;
 
-/** Keeps the isolates reachable, so that none is collected between two readings. */
-const isolates: ReturnType<typeof createIsolate>[] = [];
+/** Starts the Worker, and returns a function that reads its megabytes after some traffic. */
+async function startWorker(scope: Scope): Promise<(traffic: Traffic) => Promise<number>> {
+  const folder = await scope.folder();
+  const configFile = join(folder, "config.capnp");
+  await bundle({ main: join(import.meta.dirname, "workerd/memory.ts") }, folder);
+  const services = [worker("main", "main.js", COMPATIBILITY, []), NO_INTERNET];
+  await writeFile(configFile, buildWorkerdConfig(services, [socket("main", `${HOST}:0`, "main")]));
 
-if (import.meta.main) {
-  const warmUp = createIsolate();
-  isolates.push(warmUp);
-  for (let client = 0; client < WARM_UP_CLIENTS; client++) {
-    warmUp(client);
-  }
-  const before = await readMegabytes();
-  const decide = createIsolate();
-  isolates.push(decide);
-  const readings: Reading[] = [];
-  for (const clients of CLIENT_COUNTS) {
-    for (let client = readings.at(-1)?.clients ?? 0; client < clients; client++) {
-      decide(client);
+  const options = { configFile, folder, sockets: ["main"], inspector: true, signal: scope.signal };
+  const { ports, inspectorUrl = "" } = scope.keep(
+    await startWorkerd({ ...options, onOutput: console.error }),
+  );
+  const url = `http://${HOST}:${ports.get("main")}`;
+  const heaps = await Heaps.open(inspectorUrl);
+  scope.keep({ stop: () => heaps.close() });
+
+  return async (traffic) => {
+    const { status } = await fetch(url, { method: "POST", body: JSON.stringify(traffic) });
+    if (status !== 204) {
+      throw new Error(`the Worker responded with ${status}`);
     }
-    readings.push({ clients, megabytes: (await readMegabytes()) - before });
-  }
-  process.stdout.write(JSON.stringify(readings));
+
+    // An isolate replies to the inspector only when it next runs.
+    const reading = heaps.read();
+    for (;;) {
+      await fetch(url);
+      const [heap] = (await Promise.race([reading, sleep(WAKE_INTERVAL_MS)])) ?? [];
+      if (heap !== undefined) {
+        return heap.bytes / 1e6;
+      }
+    }
+  };
 }
+
+export const bench = (): Promise<Outcome> =>
+  withScope(async (scope) => {
+    const measure = await startWorker(scope);
+    const before = await measure(WARM_UP);
+    const names = Object.keys(CASES) as Case[];
+    const megabytes = {} as Record<Case, number>;
+    for (const name of names) {
+      megabytes[name] = (await measure(CASES[name])) - before;
+    }
+
+    // The client table alone is larger, so a smaller reading is wrong, and must not meet the goals.
+    if (megabytes.quiet < 1) {
+      throw new Error(`implausible reading: ${megabytes.quiet} MB`);
+    }
+
+    const table = tabulate(names, {
+      "quiet clients": (name) => formatNumber(CASES[name].quiet),
+      "busy clients": (name) => formatNumber(CASES[name].busy),
+      "requests of a busy client": (name) => formatNumber(CASES[name].requests),
+      MB: (name) => fixed(megabytes[name]),
+    });
+    return createOutcome(["Memory of one isolate's counters", table], { megabytes }, [
+      atMost("at most 16 MB after 10 million quiet clients", megabytes.moreQuiet, 16),
+      atMost(
+        "10 million quiet clients take at most 1.05 times as much as 1 million",
+        megabytes.moreQuiet / megabytes.quiet,
+        1.05,
+      ),
+      atMost(
+        "30,000 clients take at most 16 MB more above their threshold than below it",
+        megabytes.busy - megabytes.fewQuiet,
+        16,
+      ),
+    ]);
+  });

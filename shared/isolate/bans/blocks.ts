@@ -82,7 +82,7 @@ export class BlockState {
   /** True if the ban is automatic (`block_for`) rather than manual. For display only. */
   isAutoBan = false;
   /** The owner's rejections, by cost. */
-  readonly #denials = new Map<number, Denial>();
+  #denials: Map<number, Denial> | undefined;
   #validUntil: EpochMs = NEVER;
   /**
    * A notice states durations, so a block ends later here than at the owner, by the time that the notice was under way.
@@ -192,7 +192,7 @@ export class BlockState {
 
   /** A temporary override gives all plans the same limit, but a retry time depends on the limit that follows. */
   #getDeniedUntil(cost: number, now: EpochMs): EpochMs | undefined {
-    const denial = this.#denials.get(cost);
+    const denial = this.#denials?.get(cost);
     const isTemporary = this.#overrideUntil > now && !this.hasPermanentOverride;
     return isTemporary && !isSameLimit(denial?.limits, this.limits) ? undefined : denial?.retryAt;
   }
@@ -242,17 +242,15 @@ export class BlockState {
     if (!isSameLimit(status.quota, this.#quota) || status.topUp?.amount !== this.#topUp?.amount) {
       return;
     }
-    if (this.#denials.size >= DENIALS_MAX) {
-      this.#denials.clear();
+    if (this.#denials === undefined || this.#denials.size >= DENIALS_MAX) {
+      this.#denials = new Map();
     }
     this.#denials.set(denial.cost, denial);
   }
 
   /** Call this when the usage has changed, because the cached retry times are then wrong. */
   clearDenials(): void {
-    if (this.#denials.size > 0) {
-      this.#denials.clear();
-    }
+    this.#denials = undefined;
   }
 
   /**
@@ -325,7 +323,7 @@ export class BlockState {
       notice.changeId !== this.#changeId ||
       !isSameLimit(quota, this.#quota)
     ) {
-      this.#denials.clear();
+      this.clearDenials();
     }
     this.#quota = quota;
     this.#topUp = notice.topUp;

@@ -39,7 +39,8 @@ const NONE: readonly Reservation[] = [];
 
 /** Reservations of one kind. Each expires at its own time, whatever the order in which they were added. */
 export class Reservations {
-  readonly #all = new Set<Reservation>();
+  /** Most clients have no reservation, and even an empty set is a large part of a record. */
+  #all: Set<Reservation> | undefined;
   /** No reservation expires before this time, so most calls of `expire` need not look at any. */
   #earliestExpiry = Number.POSITIVE_INFINITY;
   cost = 0;
@@ -47,6 +48,7 @@ export class Reservations {
   open = 0;
 
   add(reservation: Reservation): Reservation {
+    this.#all ??= new Set();
     this.#all.add(reservation);
     this.#earliestExpiry = Math.min(this.#earliestExpiry, reservation.until);
     this.cost += reservation.cost;
@@ -61,12 +63,12 @@ export class Reservations {
 
   /** When the last reservation expires, or NEVER if there is none. */
   get lastExpiry(): EpochMs {
-    return Array.from(this.#all, ({ until }) => until).reduce(later, NEVER);
+    return Array.from(this.#all ?? NONE, ({ until }) => until).reduce(later, NEVER);
   }
 
   /** Returns false if the reservation was already released or belongs to another set. */
   release(reservation: Reservation): boolean {
-    const wasPresent = this.#all.delete(reservation);
+    const wasPresent = this.#all?.delete(reservation) === true;
     if (wasPresent) {
       this.cost -= reservation.cost;
     }
@@ -86,7 +88,7 @@ export class Reservations {
     }
     this.#earliestExpiry = Number.POSITIVE_INFINITY;
     const expired: Reservation[] = [];
-    for (const reservation of this.#all) {
+    for (const reservation of this.#all ?? NONE) {
       if (reservation.until > now) {
         this.#earliestExpiry = Math.min(this.#earliestExpiry, reservation.until);
         continue;

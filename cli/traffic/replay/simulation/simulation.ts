@@ -38,6 +38,9 @@ export interface SimulationOptions {
 const SETS_MIN = 2 ** 10;
 const SETS_MAX = 2 ** 18;
 
+/** The isolates of a simulation together have fewer records than this. */
+const RECORDS_MAX = 2 ** 16;
+
 export class ReplaySimulation {
   readonly #scheduler: VirtualScheduler;
   readonly #owners: ReplayOwners;
@@ -61,7 +64,7 @@ export class ReplaySimulation {
       onSpreadSample: isolates === 1 ? () => {} : ({ request }) => this.#owners.request(request, () => {}),
     };
     const table = getTableSize(clients * rules.length, isolates * worlds);
-    const recordsMax = Math.ceil((4 * HOT_KEYS_MAX) / (3 + isolates));
+    const recordsMax = Math.min(HOT_KEYS_MAX, Math.ceil(RECORDS_MAX / (3 + isolates)));
     this.#isolates = Array.from(
       { length: isolates },
       (_, index) =>
