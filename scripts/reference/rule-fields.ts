@@ -2,7 +2,18 @@
 import { parse } from "smol-toml";
 import * as v from "valibot";
 import { isTable } from "../../shared/rules/parsing/rule-schema.ts";
+import { slugify } from "../markdown.ts";
 import { FIELDS, type FieldDoc } from "../schema/fields.ts";
+
+/** The heading of the section that says all that a field's remarks say. The page links to it instead of repeating them. */
+const EXPLAINED_IN: Readonly<Record<string, string>> = {
+  key: "Keys",
+  exact: "Exact limits",
+  algorithm: "Windows and algorithms",
+  "cost.hold": "Costs from the response",
+  block_for: "Bans",
+  warn_at: "Quota warnings",
+};
 
 /** The page shows the name as the key of a rule, so the field `name` gets no entry. */
 export const formatFields = (): string =>
@@ -11,7 +22,9 @@ export const formatFields = (): string =>
     .join("\n\n");
 
 function formatField(doc: FieldDoc): string {
-  const description = `${doc.meaning} ${doc.remarks ?? ""}`.trimEnd();
+  const section = EXPLAINED_IN[doc.path];
+  const remarks =
+    section === undefined ? formatText(doc.remarks ?? "") : `See [${section}](#${slugify(section)}).`;
   const fallback = formatDefault(doc);
   const facts = [formatExample(doc)];
   if (fallback !== "") {
@@ -19,7 +32,7 @@ function formatField(doc: FieldDoc): string {
   }
   return [
     `${doc.path.includes(".") ? "####" : "###"} \`${doc.path}\``,
-    formatText(description),
+    `${formatText(doc.meaning)} ${remarks}`.trimEnd(),
     facts.map((fact) => `- ${formatText(fact)}`).join("\n"),
   ].join("\n\n");
 }
