@@ -53,6 +53,9 @@ const CONFIG: ConversionConfig = {
     if (typeof literal === "boolean") {
       return { ...rest, type: "boolean" };
     }
+    if (typeof literal === "number") {
+      return { ...rest, type: "integer", enum: [literal] };
+    }
     if (type === "literal") {
       return { ...rest, type: "string", enum: [String(literal)] };
     }

@@ -21,3 +21,10 @@ it("the OpenAPI document has the same numeric ranges as the request validators",
   const isValid = (seconds: number) => findDifferences(schema, { rule: "a", key: "b", seconds }) === "";
   expect([0, 1, 1.5, 2_592_000, 2_592_001].map(isValid)).toEqual([false, true, false, true, false]);
 });
+
+it("a reservation under several rules is cancelled with the number 0, which the API accepts", () => {
+  const schema = { $ref: "#/components/schemas/MultiSettleRequest" };
+  const receipt = `mail:${"a".repeat(16)}.${"b".repeat(32)}.${"c".repeat(16)}`;
+  const isValid = (cost: unknown) => findDifferences(schema, { receipt, cost }) === "";
+  expect([0, "0", 1].map(isValid)).toEqual([true, false, false]);
+});
