@@ -66,8 +66,10 @@ const inNode = { experimental: { viteModuleRunner: false, nodeLoader: false } };
 /** Collects garbage less often. Each core already runs a test process, so the collector's own threads would only compete. */
 const GC_FLAGS = ["--min-semi-space-size=64", "--initial-old-space-size=512", "--single-threaded-gc"];
 
-/** These only stop tests that hang. A full run has ten times as many cases. */
-const cpuBoundTimeouts = isFull ? { testTimeout: 900_000, hookTimeout: 900_000 } : { testTimeout: 120_000 };
+/** These only stop tests that hang. A plain run has only short ones. */
+const cpuBoundTimeouts = isPlainRun
+  ? { testTimeout: 120_000 }
+  : { testTimeout: 900_000, hookTimeout: 900_000 };
 
 /** Options for tests over HTTP. Their files share a process and its connections. */
 const overHttp = {
@@ -91,9 +93,8 @@ export default defineConfig({
     silent: "passed-only",
     ...(isPlainRun && { reporters: [...configDefaults.reporters, skippedFilesReporter] }),
     slowTestThreshold: Number.POSITIVE_INFINITY,
-    // Cluster tests spend most of their time waiting, so it takes six files at a time to saturate two cores. The full
-    // run has long tests in real time, which need spare CPU. In a plain run, each worker starts another workerd.
-    maxWorkers: isFull || isPlainRun ? 4 : 6,
+    // Cluster tests spend most of their time waiting. Those in real time need spare CPU, so no more files run at once.
+    maxWorkers: 4,
     projects: [
       // The core and the tools, in Node.
       // Files share a process, so that the core is loaded and compiled once. A file must undo its global changes.
@@ -158,8 +159,9 @@ export default defineConfig({
           ...overHttp,
           name: "browser",
           include: isPlainRun ? [] : ["test/browser/**/*.test.ts"],
-          // The full run simulates thousands of bots, and the browser then needs the whole CPU. These files therefore run last.
-          ...(isFull && { sequence: { groupOrder: 3 }, maxWorkers: 2 }),
+          // The browser needs the whole CPU. These files therefore run last.
+          sequence: { groupOrder: 3 },
+          maxWorkers: 2,
         },
       },
       // The published package, installed in sample projects.
@@ -180,7 +182,8 @@ export default defineConfig({
           },
           testTimeout: 180_000,
           // These files keep compilers busy, which would starve the cluster's long tests in real time.
-          ...(isFull && { sequence: { groupOrder: 2 }, maxWorkers: 3 }),
+          sequence: { groupOrder: 2 },
+          maxWorkers: 3,
         },
       },
     ],

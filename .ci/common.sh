@@ -9,6 +9,20 @@ cache="${XDG_CACHE_HOME:-$HOME/.cache}/onecount"
 
 skip() { echo "SKIPPED: $*"; }
 
+# Sets `parts` to the named parts, or to all of them.
+# Usage: select_parts "ALL PARTS" [PART...]
+select_parts() {
+  local all="$1" part
+  shift
+  read -ra parts <<<"${*:-$all}"
+  for part in "${parts[@]}"; do
+    if [[ " $all " != *" $part "* ]]; then
+      echo "Unknown part \"$part\". Expected any of: $all" >&2
+      exit 2
+    fi
+  done
+}
+
 # Runs a command, and prints its duration. All durations are printed again when the script ends.
 step() {
   local started=$SECONDS line
@@ -55,6 +69,17 @@ install_tool() {
     "$conda" create -y -q -p "$prefix" --override-channels -c conda-forge "$2"; then return 0; fi
   # Building with Go takes minutes, so that is the last resort.
   [ $# = 3 ] && GOBIN="$prefix/bin" go install "$3"
+}
+
+install_k6() {
+  install_tool k6 k6 go.k6.io/k6@v1.8.1
+  # With K6 set, the tests that need k6 fail instead of skipping themselves.
+  export K6="${K6:-k6}"
+}
+
+install_shells() {
+  install_tool pwsh powershell || skip "the printed commands in PowerShell (it could not be installed, see above)"
+  install_tool zsh zsh || skip "the printed commands in zsh (it could not be installed, see above)"
 }
 
 # The browser tests use the system's browser. Chromium's headless shell is three times as fast as the full browser.

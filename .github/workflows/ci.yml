@@ -18,6 +18,10 @@ jobs:
     # Later images have no conda, so k6 and actionlint would be built from source.
     runs-on: ubuntu-24.04
     timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [static, tests, cluster, browser, package]
     steps:
       - uses: actions/checkout@v6
         with:
@@ -31,7 +35,7 @@ jobs:
           cache-dependency-path: |
             package-lock.json
             website/package-lock.json
-      - run: .ci/run
+      - run: .ci/run ${{ matrix.part }}
 
   other-systems:
     # Releases are tested on Linux only, as the README says.

@@ -18,7 +18,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [tests, bypass, manual, integrations, api-clients, frameworks, faults, model-checker, fixed-seeds, new-seeds, virtual]
+        part: [full-length, tests, bypass, manual, integrations, api-clients, frameworks, faults, model-checker, fixed-seeds, new-seeds, virtual]
     steps:
       - uses: actions/checkout@v6
         with:

@@ -63,7 +63,7 @@ const WORKER = `
     },
   };`;
 
-// .ci/run sets K6, so that these tests cannot skip themselves there.
+// CI sets K6, so that these tests cannot skip themselves there.
 describe.skipIf(typeof k6 === "string" && !process.env.K6)("the k6 script", () => {
   let server: DevServer | undefined;
   let clients = 0;
