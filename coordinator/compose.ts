@@ -1,6 +1,6 @@
 /**
  * Creates the Durable Object classes from a list of plug-ins. The classes hold no logic: `dispatch.ts` routes
- * each method to one of the object's roles (`roles.ts`).
+ * the core's methods to the object's roles (`roles.ts`), and `plugin-dispatch.ts` routes the others to the plug-ins.
  */
 import * as platform from "cloudflare:workers";
 import { type Env, type KeyOwnerObject, omitVariables, type RegionHubObject } from "../platform/env.ts";
@@ -10,6 +10,13 @@ import { handleCall, withCallTimeout } from "./calls.ts";
 import { HUB_METHODS, OWNER_METHODS } from "./dispatch.ts";
 import type { ObjectPlugin } from "./object-plugin.ts";
 import { resolveNamespaces } from "./objects.ts";
+import {
+  acceptLiveSocket,
+  buildHubPluginMethods,
+  buildOwnerPluginMethods,
+  type Methods,
+  receiveMessage,
+} from "./plugin-dispatch.ts";
 import { ObjectPluginSet } from "./plugin-set.ts";
 import { ObjectRoles } from "./roles.ts";
 
@@ -39,6 +46,7 @@ export function createKeyOwner(plugins: readonly ObjectPlugin[] = []): KeyOwnerC
   return createObjectClass(new ObjectPluginSet(plugins, "createKeyOwner"), {
     ...HUB_METHODS,
     ...OWNER_METHODS,
+    ...buildOwnerPluginMethods(),
     alarm: (roles) => roles.handleAlarm(),
   }) as KeyOwnerClass;
 }
@@ -55,13 +63,14 @@ export function createKeyOwner(plugins: readonly ObjectPlugin[] = []): KeyOwnerC
 export function createRegionHub(plugins: readonly ObjectPlugin[] = []): RegionHubClass {
   return createObjectClass(new ObjectPluginSet(plugins, "createRegionHub"), {
     ...HUB_METHODS,
+    ...buildHubPluginMethods(),
     alarm: (roles) => roles.handleHubAlarm(),
   }) as RegionHubClass;
 }
 
 function createObjectClass(
   plugins: ObjectPluginSet,
-  methods: Readonly<Record<string, (roles: ObjectRoles, ...args: never[]) => unknown>>,
+  methods: Methods,
 ): new (
   ctx: DurableObjectState,
   env: Env,
@@ -97,7 +106,10 @@ function createObjectClass(
         return handleCall(this, request);
       }
       if (request.headers.get("Upgrade") === "websocket") {
-        return this.#roles.hub.acceptSocket(new URL(request.url));
+        const { pathname, searchParams: query } = new URL(request.url);
+        return pathname === "/live"
+          ? acceptLiveSocket(this.#roles, query)
+          : this.#roles.hub.acceptIsolate(query);
       }
       return new Response("a WebSocket upgrade is expected\n", {
         status: 426,
@@ -106,7 +118,7 @@ function createObjectClass(
     }
 
     override webSocketMessage(socket: WebSocket, message: ArrayBuffer | string): void {
-      this.#roles.hub.receiveMessage(socket, message);
+      receiveMessage(this.#roles, socket, message);
     }
 
     override webSocketClose(socket: WebSocket, code: number): void {

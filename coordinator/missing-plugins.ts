@@ -9,7 +9,7 @@
  */
 
 import * as v from "valibot";
-import { decode } from "../shared/protocol/codec.ts";
+import { decode, encode } from "../shared/protocol/codec.ts";
 import { count } from "../shared/protocol/fields.ts";
 import { SCHEMA } from "../shared/protocol/schema.ts";
 
@@ -37,3 +37,13 @@ export function buildEmptyReceipt(frame: Uint8Array): object {
   const decoded = decode(v.object({ source: v.string(), seq: count }), frame);
   return decoded.ok ? decoded.value : { error: decoded.error, speaks: SCHEMA };
 }
+
+/** By method, the reply that replaces the error about a missing plug-in. */
+export type Fallbacks = Partial<Record<string, (input: never) => unknown>>;
+
+export const HUB_FALLBACKS: Fallbacks = {
+  report: (frame: Uint8Array) => encode(buildEmptyReceipt(frame)),
+  usage: () => "",
+};
+
+export const ROLE_FALLBACKS: Fallbacks = { observe: () => true };

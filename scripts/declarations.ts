@@ -33,7 +33,7 @@ export function writeDeclarations(folder: string): void {
   const sources = new Set<string>(Object.values(ENTRIES));
   // Iterating over a Set also visits the items that are added during the loop.
   for (const source of sources) {
-    const { text, imports } = rewriteImports(emitDeclaration(source), source);
+    const { text, imports } = rewriteImports(emitDeclaration(source) + listPluginImports(source), source);
     for (const imported of imports) {
       sources.add(imported);
     }
@@ -59,6 +59,18 @@ function emitDeclaration(source: string): string {
     fail(`the declarations do not compile:\n${ts.formatDiagnostics(diagnostics, host)}`);
   }
   return outputText;
+}
+
+/**
+ * Every Durable Object has the methods of all plug-ins, whichever entries a project imports. The plug-ins declare them, and
+ * the core's source imports no plug-in, so its declaration gets those imports here.
+ */
+function listPluginImports(source: string): string {
+  if (source !== join("platform", "object-methods.ts")) {
+    return "";
+  }
+  const plugins = Object.values(ENTRIES).filter((entry) => entry.startsWith("plugins/"));
+  return plugins.map((entry) => `import "../${entry.replace("index.ts", "object.ts")}";\n`).join("");
 }
 
 const toDeclarationPath = (source: string): string => source.replace(/\.ts$/, ".d.ts");

@@ -2,13 +2,13 @@
  * Expires and erases the personal data of a plug-in that has been removed. Everything else stays, so that the plug-in can
  * continue if it is added again.
  */
-import { RETENTION_DAYS } from "../../shared/protocol/usage-query.ts";
+
 import type { EpochMs } from "../../shared/time.ts";
 import type { Kv } from "../kv.ts";
 import { FIRST_REPORTS_ROW, hasTable } from "../missing-plugins.ts";
 import { ErasedClients } from "./erased-clients.ts";
 import { deleteExpiredHistory, eraseHistory, HISTORY_RETENTION_MS } from "./history-rows.ts";
-import { buildEraseDays, DELETE_EXPIRED, ERASE_CLIENT } from "./usage-tables.ts";
+import { buildEraseDays, DELETE_EXPIRED, ERASE_CLIENT, RETENTION_DAYS } from "./usage-tables.ts";
 
 const DAY_MS = 86_400_000;
 

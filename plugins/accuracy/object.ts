@@ -1,10 +1,27 @@
 /** The Durable Object half of the accuracy plug-in: one auditor for each rule version (see `getAuditorName`). */
+
 import type { ObjectPlugin } from "../../coordinator/object-plugin.ts";
 import { defineObjectPlugin, type ObjectHost, type PluginRole } from "../../coordinator/plugin.ts";
 import { after, epochMs, NEVER } from "../../shared/time.ts";
 import { AUDIT_RETENTION, AuditStore } from "./audit.ts";
+import type { AccuracyStats } from "./logic/messages.ts";
 
-function createAuditorRole({ ctx, alarm }: ObjectHost): PluginRole {
+/** The methods of an auditor, which measures the accuracy of one rule. */
+interface AuditorMethods {
+  /**
+   * Receives an isolate's observations. They are stored before this returns true, and duplicates count once.
+   * Returns false for an unreadable report, which need not be resent.
+   */
+  observe(report: Uint8Array): Promise<boolean>;
+  /** Returns the rule's accuracy, or `null` before there is any data. */
+  accuracy(): AccuracyStats | null;
+}
+
+declare module "../../platform/object-methods.ts" {
+  interface KeyOwnerMethods extends AuditorMethods {}
+}
+
+function createAuditorRole({ ctx, alarm }: ObjectHost): PluginRole & AuditorMethods {
   const store = new AuditStore(ctx.storage);
   return {
     async observe(report) {

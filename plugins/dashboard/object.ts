@@ -10,7 +10,7 @@ function createDashboardHub(hub: HubHost): HubExtension {
   const { reports, hubHistory } = hub.use(createMetricsHub);
   const sockets = new DashboardSockets(hub, reports, hubHistory);
   return {
-    acceptDashboard: (query) => sockets.accept(query),
+    acceptSocket: (query) => sockets.accept(query),
     getWatchNotice: () => sockets.watchNotice,
     onDelivered: (announcements) => sockets.pushAnnouncements(announcements),
     onChange: () => sockets.schedulePush(),

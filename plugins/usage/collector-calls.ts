@@ -1,18 +1,20 @@
 /** Calls to a rule's collectors. */
 import type { Env } from "../../platform/env.ts";
-import type { CollectorMethods } from "../../platform/object-methods.ts";
+import type { KeyOwnerMethods } from "../../platform/object-methods.ts";
 import { withTimeout } from "../../platform/timer.ts";
-import type { FinalUsage } from "../../shared/protocol/usage-query.ts";
 import { type DurationMs, durationMs } from "../../shared/time.ts";
 import { COLLECTOR_REGIONS, COLLECTORS, type CollectorId, getCollectorName } from "./logic/collectors.ts";
 import { type AckedSeqs, parseUsageAck, type UsagePart } from "./logic/parts.ts";
+import type { FinalUsage, UsageQuery, UsageReply } from "./logic/usage-query.ts";
 
 /** How long to wait for a collector. A collector that misses a delivery fetches the parts from the other collector. */
 export const COLLECTOR_TIMEOUT: DurationMs = durationMs(5_000);
 
 type CollectorEnv = Pick<Env, "KEY_OWNER">;
 
-type CollectorStub = Pick<CollectorMethods, "used" | "usage" | "storeHeldUsage" | "finalUsage">;
+interface CollectorStub extends Pick<KeyOwnerMethods, "used" | "storeHeldUsage" | "finalUsage"> {
+  usage(query: UsageQuery, objectName?: string): Promise<UsageReply>;
+}
 
 /** Returns a stub that sends the collector's name with each call. */
 export function getCollector({ KEY_OWNER }: CollectorEnv, log: string, id: CollectorId): CollectorStub {

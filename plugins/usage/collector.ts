@@ -9,19 +9,13 @@
  * The usage that owners hold goes straight into `usage`. Each collector receives it from the owners.
  */
 
-import { ERASE_CLIENT } from "../../coordinator/plugin-data/usage-tables.ts";
-import type {
-  HeldUsage,
-  HourChecksums,
-  UsageQuery,
-  UsageResultRow,
-} from "../../shared/protocol/usage-query.ts";
-import { RETENTION_DAYS } from "../../shared/protocol/usage-query.ts";
+import { ERASE_CLIENT, RETENTION_DAYS } from "../../coordinator/plugin-data/usage-tables.ts";
 import type { Database } from "./database.ts";
 import { FinalUsageTable } from "./final-usage.ts";
 import { isHourExpired, Ledger, type SourcePositions } from "./logic/ledger.ts";
 import { foldIntoOthers, OTHERS } from "./logic/others.ts";
 import { type AckedSeqs, HOUR_MS, parseUsageParts, type UsagePart } from "./logic/parts.ts";
+import type { HeldUsage, HourChecksums, UsageQuery, UsageResultRow } from "./logic/usage-query.ts";
 import { UsageDays } from "./usage-days.ts";
 import { UsageHolders } from "./usage-holders.ts";
 

@@ -2,8 +2,9 @@
  * Combines the rows of the two collectors. Each counts a usage part at most once, so the lower number lacks parts.
  * They can lack parts of different hours, so the higher sum of a day or a month can be too low as well.
  */
-import type { HourChecksums, UsageQuery, UsageResultRow } from "../../shared/protocol/usage-query.ts";
+
 import { OTHERS } from "./logic/others.ts";
+import type { HourChecksums, UsageQuery, UsageResultRow } from "./logic/usage-query.ts";
 import { getPeriodStart } from "./utc-periods.ts";
 
 export type Rows = readonly UsageResultRow[];

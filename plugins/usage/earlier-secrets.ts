@@ -5,12 +5,12 @@
  */
 
 import { getTagDigits, type KeyMessage } from "../../shared/keys/key.ts";
-import type { UsageQuery, UsageReply, UsageResultRow } from "../../shared/protocol/usage-query.ts";
 import { resolveLookupKey, resolveSuppliedKey } from "../../shared/rules/keys/supplied-key.ts";
 import { listEarlierSecrets } from "../../worker/engine/earlier-secrets.ts";
 import type { UsageRecorder } from "../../worker/engine/hooks/plugin-hooks.ts";
 import type { RuleHandle } from "../../worker/engine/rule-handle.ts";
 import { createUsageHasher } from "./hasher.ts";
+import type { UsageQuery, UsageReply, UsageResultRow } from "./logic/usage-query.ts";
 
 /**
  * Lists the keys under which collectors may store a client's usage. The current one comes first. An empty text has none.

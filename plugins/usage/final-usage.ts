@@ -1,8 +1,8 @@
 /** A collector's table of the results that `limiter.usage` has reported as final. A result is never changed. */
 
 import { DELETE_EXPIRED, ERASE_CLIENT } from "../../coordinator/plugin-data/usage-tables.ts";
-import type { FinalUsage } from "../../shared/protocol/usage-query.ts";
 import type { Database } from "./database.ts";
+import type { FinalUsage } from "./logic/usage-query.ts";
 
 export class FinalUsageTable {
   readonly #database: Database;

@@ -4,7 +4,6 @@ import type { Account } from "../../shared/owner/account.ts";
 import type { CommandAction, CommandResult } from "../../shared/protocol/commands.ts";
 import type { GrantReply, LeaseRequest } from "../../shared/protocol/messages.ts";
 import type { KeyHash } from "../../shared/protocol/policy.ts";
-import type { HeldUsage } from "../../shared/protocol/usage-query.ts";
 import { getRedeliveryDelay } from "../../shared/retry-policy.ts";
 import { getOwnerName } from "../../shared/rules/ids/owner-name.ts";
 import { OWNERS_MAX } from "../../shared/rules/parsing/rule-schema.ts";
@@ -27,6 +26,7 @@ import {
 } from "./logic/account-usage.ts";
 import { type Book, confirmDelivery, prepareDelivery } from "./logic/book.ts";
 import { COLLECTORS } from "./logic/collectors.ts";
+import type { HeldUsage } from "./logic/usage-query.ts";
 
 /** The maximum number of snapshots in one call. Only a shared owner has more than one. */
 const BATCH_MAX = 500;

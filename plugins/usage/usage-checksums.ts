@@ -2,8 +2,9 @@
  * A checksum of all clients' usage in each hour. Two collectors can have the same sum for a month although each has
  * missed other hours, so a report compares these too. Checksums add up, so the order of the usage does not matter.
  */
-import type { HourChecksums } from "../../shared/protocol/usage-query.ts";
+
 import type { Database } from "./database.ts";
+import type { HourChecksums } from "./logic/usage-query.ts";
 
 export function addToChecksums(
   checksums: HourChecksums,

@@ -3,12 +3,16 @@
  * are also added up by month.
  */
 
-import { buildEraseDays, DELETE_EXPIRED, listLastDays } from "../../coordinator/plugin-data/usage-tables.ts";
-import type { HourChecksums, UsageQuery, UsageResultRow } from "../../shared/protocol/usage-query.ts";
-import { RETENTION_DAYS } from "../../shared/protocol/usage-query.ts";
+import {
+  buildEraseDays,
+  DELETE_EXPIRED,
+  listLastDays,
+  RETENTION_DAYS,
+} from "../../coordinator/plugin-data/usage-tables.ts";
 import type { Database } from "./database.ts";
 import { type HourlyUsage, isHourExpired } from "./logic/ledger.ts";
 import { USAGE_RESULT_ROWS_MAX } from "./logic/parts.ts";
+import type { HourChecksums, UsageQuery, UsageResultRow } from "./logic/usage-query.ts";
 import { addToChecksums, UsageChecksums } from "./usage-checksums.ts";
 import { UsageMonths } from "./usage-months.ts";
 import { type ClientUsageSum, keepTopClients, mergeSums, ResultTooLargeError } from "./usage-sums.ts";

@@ -1,9 +1,9 @@
 /** A collector's table of the owners that hold usage (`logic/book.ts`), with the last snapshot of each. */
 
 import { DELETE_EXPIRED, ERASE_CLIENT } from "../../coordinator/plugin-data/usage-tables.ts";
-import type { HeldUsage, HeldUsageEntry } from "../../shared/protocol/usage-query.ts";
 import type { Database } from "./database.ts";
 import { subtractEntries } from "./logic/book.ts";
+import type { HeldUsage, HeldUsageEntry } from "./logic/usage-query.ts";
 
 export type Holder = Pick<HeldUsage, "key" | "owner" | "account" | "version">;
 

@@ -1,6 +1,7 @@
 /** The periods of a usage query. Times are in hours since the Unix epoch. */
-import type { UsageQuery } from "../../shared/protocol/usage-query.ts";
+
 import { HOUR_MS } from "./logic/parts.ts";
+import type { UsageQuery } from "./logic/usage-query.ts";
 
 /** The first hour of the period (in UTC) that contains this hour. */
 export function getPeriodStart(hour: number, by: UsageQuery["by"]): number {

@@ -12,3 +12,9 @@ export const REPORTS_PER_SECOND: number = ANNOUNCEMENTS_PER_SECOND / 2;
 /** Returns the interval for a hub's isolates in whole seconds, or 0 if all of them may report at every poll. */
 export const getReportInterval = (connections: number): DurationMs =>
   durationMs(connections > REPORTS_PER_SECOND ? 1_000 * Math.ceil(connections / REPORTS_PER_SECOND) : 0);
+
+/**
+ * The maximum number of rules in one report. An environment variable holds 30 to 40 rules, and a bundled file
+ * holds more.
+ */
+export const RULES_REPORTED_MAX = 1_024;

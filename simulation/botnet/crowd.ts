@@ -1,6 +1,6 @@
 /** Runs many isolates on one hub in virtual time, and observes the hub and the clients that depend on it. */
 
-import type { RegionMetrics } from "../../shared/hub/region-metrics.ts";
+import type { RegionMetrics } from "../../plugins/metrics/logic/region-metrics.ts";
 import { createOnecount, type Limiter, type RuleOptions, type WorkerInstance } from "../bill/limiters.ts";
 import { SECOND } from "../bill/traffic.ts";
 import { seededRandom } from "../tools/random.ts";

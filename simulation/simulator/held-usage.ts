@@ -14,9 +14,9 @@ import {
 } from "../../plugins/usage/logic/account-usage.ts";
 import { type Book, confirmDelivery, prepareDelivery } from "../../plugins/usage/logic/book.ts";
 import { HOUR_MS } from "../../plugins/usage/logic/parts.ts";
+import type { HeldUsage } from "../../plugins/usage/logic/usage-query.ts";
 import type { GrantReply, LeaseRequest } from "../../shared/protocol/messages.ts";
 import type { RulePolicy } from "../../shared/protocol/policy.ts";
-import type { HeldUsage } from "../../shared/protocol/usage-query.ts";
 import { type EpochMs, epochMs } from "../../shared/time.ts";
 import { drawBelow, type Random } from "../tools/random.ts";
 import type { MemoryDatabase } from "./database.ts";

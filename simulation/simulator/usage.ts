@@ -6,7 +6,7 @@
 import { Collector } from "../../plugins/usage/collector.ts";
 import { type AckedSeqs, HOUR_MS, toEpochHour, type UsagePart } from "../../plugins/usage/logic/parts.ts";
 import { UsageBuffer } from "../../plugins/usage/logic/usage-buffer.ts";
-import type { UsageResultRow } from "../../shared/protocol/usage-query.ts";
+import type { UsageResultRow } from "../../plugins/usage/logic/usage-query.ts";
 import { type EpochMs, epochMs } from "../../shared/time.ts";
 import { drawBelow, type Random } from "../tools/random.ts";
 import { MemoryDatabase } from "./database.ts";

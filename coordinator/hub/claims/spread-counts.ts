@@ -1,5 +1,5 @@
 /** Counts the clients that samples have detected, for the metrics. A counter in memory would reset when the hub hibernates. */
-import { RULES_REPORTED_MAX } from "../../../shared/hub/region-metrics.ts";
+import { RULES_REPORTED_MAX } from "../../../shared/hub/report-budget.ts";
 import { REGIONS, type Region } from "../../../shared/places/region.ts";
 import type { RetainedAnnouncement } from "../../../shared/protocol/announcements.ts";
 import type { Kv } from "../../kv.ts";

@@ -2,7 +2,7 @@
  * Completes the status of clients that operators know only by their hashes. The hubs know which bans have rejected
  * them, and the hashes of their IP addresses.
  */
-import type { ClaimView } from "../../../shared/hub/claim-view.ts";
+
 import { isNetworkHash } from "../../../shared/protocol/network-bans.ts";
 import { parseNetwork } from "../../../shared/rules/lists/network.ts";
 import type { FoundBan } from "../../../shared/rules/lists/network-table.ts";
@@ -19,6 +19,7 @@ import {
 import { Counter, lookUp } from "../../../worker/operations/counter.ts";
 import type { Claim } from "../../../worker/remote/results.ts";
 import type { HubsApi } from "../hubs-api.ts";
+import type { ClaimView } from "../logic/claim-view.ts";
 import { buildStatus, fetchReading, type Reading } from "./status-reader.ts";
 
 /** Bounds the calls of one list. A further client is shown as the hubs know it. */

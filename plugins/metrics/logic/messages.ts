@@ -1,5 +1,6 @@
 /** What isolates report and hubs keep, in the form in which other plug-ins receive it. Times are Unix time in milliseconds. */
 
+import type { FoundBan } from "../../../shared/rules/lists/network-table.ts";
 import type { DurationMs, EpochMs } from "../../../shared/time.ts";
 import { durationMs } from "../../../shared/time.ts";
 
@@ -82,9 +83,76 @@ export const OUTCOMES = [
   { decision: "degraded", admitted: true },
 ] as const;
 
-export type {
-  Cell,
-  DenialPeriodView,
-  HistoryView,
-  TimelineEvent,
-} from "../../../shared/protocol/plugin-replies.ts";
+export interface TimelineEvent {
+  readonly at: number;
+  /**
+   * `found`: a hub claimed the client, because many isolates saw it. `moved`: the owner's Durable Object
+   * restarted and continues counting.
+   */
+  readonly what: "seen" | "claimed" | "found" | "moved" | "blocked" | "released";
+  /** The POP that saw the client, or whose lease request claimed it. */
+  readonly pop: string | null;
+  readonly epoch: number;
+  /** The end of the block or claim. */
+  readonly until: number | null;
+}
+
+/** One denial period: a run of rejections of one client in one region. */
+export interface DenialPeriodView {
+  readonly rule: string;
+  /** The rule's name. */
+  readonly name: string;
+  readonly hash: string;
+  /** The readable key where KEY_DISPLAY allows it, otherwise the hash. */
+  readonly key: string;
+  /** The same client under other rules: rule version and key hash. */
+  readonly others: readonly (readonly [rule: string, hash: string])[];
+  /** The limit of the latest rejected request, if that was not the rule's own. */
+  readonly limit?: number;
+  /** When the latest rejected request could be retried. A stored period may lack it. */
+  readonly retryAt?: number;
+  /** Set if the latest request was rejected because its network is banned. */
+  readonly networkBan?: FoundBan | undefined;
+  /** True if the hash is that of an IP address. A stored period may lack it. */
+  readonly isAddress?: boolean | undefined;
+  /** The key of a site-wide ban of the client's IP address, if the client is counted by that address. */
+  readonly siteKey?: string | undefined;
+  readonly since: number;
+  readonly last: number;
+  readonly denied: number;
+  /** The current denial rate, or 0 once the period has ended. */
+  readonly perSecond: number;
+  /** Denials by POP. */
+  readonly pops: Readonly<Record<string, number>>;
+  /** Details of one rejected request, if DENIED_DETAILS allows them. */
+  readonly about: { readonly path: string; readonly country: string; readonly agent: string } | null;
+  /** When an operator unblocked the client, which ended the period. A later denial begins a new period. */
+  readonly letInAt?: number;
+}
+
+/**
+ * The history stored by one region's hub. Each minute and hour has its start, its number of requests, and how
+ * many of them were rejected.
+ */
+export interface HistoryView {
+  readonly minutes: readonly (readonly [at: number, requests: number, denied: number])[];
+  readonly hours: readonly (readonly [at: number, requests: number, denied: number])[];
+  /** Past denial periods. */
+  readonly episodes: readonly DenialPeriodView[];
+  /** The requested rule, if this history covers only one rule. */
+  readonly rule?: string;
+}
+
+/**
+ * The decisions under one rule at one POP within a minute or an hour. The counts are of requests decided
+ * locally (`credit`), by an owner, by a cached block and by `on_failure`, followed by the number rejected.
+ */
+export type Cell = [
+  pop: string,
+  rule: string,
+  credit: number,
+  owner: number,
+  blocked: number,
+  degraded: number,
+  denied: number,
+];

@@ -2,7 +2,7 @@
  * The counters of all hubs in the text format of OpenMetrics 1.0 (https://openmetrics.io), which Prometheus
  * reads.
  */
-import type { RegionMetrics } from "../../../shared/hub/region-metrics.ts";
+
 import type { Region } from "../../../shared/places/region.ts";
 import type { AttributedRuleChange } from "../../../shared/protocol/manual-change.ts";
 import { SCHEMA } from "../../../shared/protocol/schema.ts";
@@ -10,6 +10,7 @@ import { VERSION } from "../../../shared/version.ts";
 import type { AccuracyStats } from "../../accuracy/logic/messages.ts";
 import { OUTCOMES } from "./messages.ts";
 import { DEGRADED_CAUSES, LATENCY_BUCKETS_MS, PAID_BY_LEASE } from "./outcomes.ts";
+import type { RegionMetrics } from "./region-metrics.ts";
 
 export const OPENMETRICS_TYPE = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 

@@ -14,13 +14,13 @@
  */
 
 import * as v from "valibot";
-import type { PopGauges, PopTotals, RegionMetrics } from "../../../shared/hub/region-metrics.ts";
 import { decode, encode } from "../../../shared/protocol/codec.ts";
 import { count } from "../../../shared/protocol/fields.ts";
 import type { DurationMs } from "../../../shared/time.ts";
 import { after, durationMs, type EpochMs, earlier } from "../../../shared/time.ts";
 import type { UnreachableOwners } from "./messages.ts";
 import { DEGRADED_CAUSES, EMPTY_EXTRA_COUNTERS, LATENCY_BUCKET_COUNT, OUTCOME_COUNT } from "./outcomes.ts";
+import type { PopGauges, PopTotals, RegionMetrics } from "./region-metrics.ts";
 import type { Receipt, Report, ReportedKey } from "./report.ts";
 
 export const REPORT_ROWS_PER_SECOND: number = 1 / 20;

@@ -3,7 +3,7 @@
  * that it received. Snapshots only grow, and the counters use a fixed amount of memory. Counting a request
  * takes a few nanoseconds.
  */
-import type { RuleCounts, TallyReading } from "../../../shared/hub/region-metrics.ts";
+
 import type { Decision } from "../../../shared/isolate/decision.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import {
@@ -15,6 +15,7 @@ import {
   OUTCOME_COUNT,
   PAID_BY_LEASE,
 } from "./outcomes.ts";
+import type { RuleCounts, TallyReading } from "./region-metrics.ts";
 
 export class Tally {
   readonly rules: readonly Rule[];

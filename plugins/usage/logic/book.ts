@@ -12,8 +12,9 @@
  * entry is dropped once both collectors have its cost. A collector adds the difference to the previous
  * snapshot, so a snapshot may be lost, repeated or overtaken.
  */
-import type { HeldUsageEntry } from "../../../shared/protocol/usage-query.ts";
+
 import type { EpochMs } from "../../../shared/time.ts";
+import type { HeldUsageEntry } from "./usage-query.ts";
 
 export interface Book {
   /** The version at which the book was created. */

@@ -5,7 +5,7 @@ import { addToBook, type Book } from "../../../../plugins/usage/logic/book.ts";
 import { foldIntoOthers } from "../../../../plugins/usage/logic/others.ts";
 import { HOUR_MS, parseUsageParts, type UsagePart } from "../../../../plugins/usage/logic/parts.ts";
 import { UsageBuffer } from "../../../../plugins/usage/logic/usage-buffer.ts";
-import type { UsageResultRow } from "../../../../shared/protocol/usage-query.ts";
+import type { UsageResultRow } from "../../../../plugins/usage/logic/usage-query.ts";
 import { LIMIT_MAX } from "../../../../shared/rules/parsing/rule-schema.ts";
 import { epochMs } from "../../../../shared/time.ts";
 import { MemoryDatabase } from "../../../../simulation/simulator/database.ts";

@@ -70,6 +70,3 @@ export interface FinalUsage {
   /** The part of `allowed` that belongs to the previous period, and arrived after that period was final. */
   readonly carried: number;
 }
-
-/** Usage is kept for this many days. */
-export const RETENTION_DAYS = 400;

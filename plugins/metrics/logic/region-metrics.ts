@@ -1,13 +1,7 @@
 /** The metrics that a hub returns for its region. */
 
-import type { Rule } from "../rules/rule.ts";
-import type { SheddingPeriod } from "./periods.ts";
-
-/**
- * The maximum number of rules in one report. An environment variable holds 30 to 40 rules, and a bundled file
- * holds more.
- */
-export const RULES_REPORTED_MAX = 1_024;
+import type { SheddingPeriod } from "../../../shared/hub/periods.ts";
+import type { Rule } from "../../../shared/rules/rule.ts";
 
 /** The counters that an isolate reports, and that its hub adds up. */
 export interface TallyReading {

@@ -1,6 +1,6 @@
-import type { KeyHash } from "../keys/hash.ts";
-import type { FoundBan } from "../rules/lists/network-table.ts";
-import type { EpochMs } from "../time.ts";
+import type { KeyHash } from "../../../shared/keys/hash.ts";
+import type { FoundBan } from "../../../shared/rules/lists/network-table.ts";
+import type { EpochMs } from "../../../shared/time.ts";
 
 /**
  * A hub's reply to a Worker about a client that is claimed, over the limit, banned or recently rejected. Workers of
