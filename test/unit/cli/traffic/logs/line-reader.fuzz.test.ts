@@ -3,6 +3,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { runInNewContext } from "node:vm";
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import type { LogEntry } from "../../../../../cli/traffic/logs/entry.ts";
@@ -82,8 +83,13 @@ test("arbitrary text never makes the reader throw", () => {
   );
 });
 
+/**
+ * Stops a line that hangs, which a test's timeout cannot do for synchronous code. A line takes milliseconds, and half a minute
+ * with backtracking.
+ */
+const LINE_DEADLINE_MS = 5_000;
+
 test("a long, repetitive line does not cause catastrophic backtracking", () => {
-  // With backtracking, one such line would take half a minute, and the test would time out.
   const heads = LINES.map((line) => line.slice(0, 150));
   const fragments = [
     '"',
@@ -107,10 +113,12 @@ test("a long, repetitive line does not cause catastrophic backtracking", () => {
       fc.constantFrom("", "{", "#Fields: ", "ClientIP,time,", ...heads),
       fc.constantFrom(...fragments),
       (head, fragment) => {
-        new LineReader().read((head + fragment.repeat(60_000 / fragment.length)).slice(0, 60_000));
+        const line = (head + fragment.repeat(60_000 / fragment.length)).slice(0, 60_000);
+        const read = (): unknown => new LineReader().read(line);
+        expect(() => runInNewContext("read()", { read }, { timeout: LINE_DEADLINE_MS })).not.toThrow();
       },
     ),
-    { seed: 1, numRuns: cases(300) },
+    { seed: 1, numRuns: cases(300), endOnFailure: true },
   );
 });
 
