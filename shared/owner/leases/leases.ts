@@ -355,6 +355,10 @@ export class LeaseTable {
       if (after(record.until, windowMs) > now) {
         continue;
       }
+      // A grant from the end of a window is spent a little later, and a report that is in flight can still list it.
+      if (getHeldCost(record) === 0 && after(record.seenAt, durationMs(windowMs + REVOKE_TIMEOUT)) > now) {
+        continue;
+      }
       const { granted } = record;
       const isOpen = granted !== undefined && getOpenCost(record) > 0;
       if (awaitsReleases && isOpen && getLastChargeAt(record, granted) > now) {
