@@ -44,8 +44,6 @@ export interface ExecutedCommand {
   readonly granted: number;
   /** The leases that isolates could still spend then. */
   readonly leased: number;
-  /** The sources whose leases the owner had given up as lost. */
-  readonly lost: readonly string[];
 }
 
 /** Extra callbacks for a command: when its effects are durable, and when its reply is sent. */
@@ -165,11 +163,9 @@ export class Owner {
     }
     const granted = sumGrants(findAccount(incarnation, name));
     const leased = sumLeases(findAccount(incarnation, name), this.clock.now());
-    const records = [...(findAccount(incarnation, name)?.leases.all ?? [])];
-    const lost = records.flatMap(([source, { isLost }]) => (isLost ? source : []));
     const commanded = incarnation.accounts.executeCommand(command, this.clock.now());
     const account = findAccount(incarnation, name);
-    const done = { command, reply: commanded.reply, account, at: world.scheduler.now, granted, leased, lost };
+    const done = { command, reply: commanded.reply, account, at: world.scheduler.now, granted, leased };
     world.observer.onCommandExecuted(this, done);
     this.#served(incarnation, name);
     if (crashPoint === "taken") {

@@ -13,7 +13,7 @@ import type { Isolate } from "../isolate.ts";
 import type { ExecutedCommand, Owner } from "../owner.ts";
 import type { Request } from "../request.ts";
 import { Checker } from "./checker.ts";
-import { getBanEnd } from "./command-history.ts";
+import { endsAutoBan, getManualBanEnd } from "./command-history.ts";
 import type { ClientHistory } from "./ground-truth.ts";
 
 /** The latest status of a client that an isolate has received. */
@@ -43,32 +43,37 @@ export class BansEnforced extends Checker {
   readonly name = "bans-enforced";
   readonly #received = new Map<Isolate, Map<ClientHistory, ReceivedStatus>>();
   readonly #until = new WeakMap<Account, EpochMs>();
-  /** The end of the last manual ban, and the rule change when the account was last checked. */
+  /** The end of the manual ban that the commands have ordered. */
   readonly #manualBanEnd = new WeakMap<Account, EpochMs>();
-  readonly #changeIds = new WeakMap<Account, number | undefined>();
+  /** The newest rule change that had been delivered when the account was last checked. */
+  readonly #changeIds = new WeakMap<Account, number>();
 
-  override onCommandExecuted({ name, clock }: Owner, done: ExecutedCommand): void {
-    const until = getBanEnd(done);
-    if (done.account === undefined || until === undefined) {
+  override onAccountLoaded(_owner: Owner, account: Account): void {
+    const history = this.truth.byAccount(getAccountName({ rule: account.policy, key: account.key }));
+    this.#manualBanEnd.set(account, history?.orders.manualBanEnd ?? NEVER);
+  }
+
+  override onCommandExecuted({ name, clock }: Owner, { command, reply, account }: ExecutedCommand): void {
+    const { action } = command;
+    const ordered = getManualBanEnd(action);
+    const mayChangeBan = ordered !== undefined || endsAutoBan(action) || action.kind === "override";
+    if (account === undefined || "error" in reply || !mayChangeBan) {
       return;
     }
-    const before = this.#until.get(done.account) ?? NEVER;
-    const { action } = done.command;
-    if (action.kind === "block") {
-      this.#manualBanEnd.set(done.account, until);
-    }
-    const isManual = before === this.#manualBanEnd.get(done.account);
-    const keepsManualBan = action.kind === "override" || action.kind === "reset";
-    if (keepsManualBan && before > clock.now() && until !== before && isManual) {
-      this.fail(
-        `${name} had a manual ban until ${before}, which the command ${action.kind} changed to ${until}`,
-      );
+
+    const [before, until] = [this.#until.get(account) ?? NEVER, getBannedUntil(account)];
+    const manualEnd = ordered ?? this.#manualBanEnd.get(account) ?? NEVER;
+    this.#manualBanEnd.set(account, manualEnd);
+    this.#until.set(account, until);
+
+    const isManualBanChanged = action.kind === "block" ? until !== manualEnd : until < manualEnd;
+    if (manualEnd > clock.now() && isManualBanChanged) {
+      this.fail(`${name} has a ban until ${until} instead of ${manualEnd} after the command ${action.kind}`);
     }
     // A waiting request may be rejected immediately, and cause a new ban.
-    if (until === NEVER && before > clock.now() && getBannedUntil(done.account) === before) {
-      this.fail(`${name} still bans a client until ${before} after a ${done.command.action.kind}`);
+    if (endsAutoBan(action) && before > Math.max(clock.now(), manualEnd) && until === before) {
+      this.fail(`${name} still bans a client until ${before} after a ${action.kind}`);
     }
-    this.#until.set(done.account, until);
   }
 
   /** A ban keeps its end unless a command changes it. A rule change may lift an automatic ban, but not a manual one. */
@@ -76,9 +81,10 @@ export class BansEnforced extends Checker {
     const before = this.#until.get(account) ?? NEVER;
     const bannedUntil = getBannedUntil(account);
     this.#until.set(account, bannedUntil);
+    const changeId = this.truth.getDeliveredChange(account);
     const mayBeLifted =
-      this.#changeIds.get(account) !== account.change?.id && this.#manualBanEnd.get(account) !== before;
-    this.#changeIds.set(account, account.change?.id);
+      this.#changeIds.get(account) !== changeId && this.#manualBanEnd.get(account) !== before;
+    this.#changeIds.set(account, changeId);
     if (before > clock.now() && bannedUntil !== before && !mayBeLifted) {
       this.fail(`${name} changed the end of a ban from ${before} to ${bannedUntil}`);
     }

@@ -1,10 +1,8 @@
 /** The manual commands for one client that have become durable. */
-import { getBannedUntil } from "../../../shared/owner/account.ts";
 import { isReleaseAction } from "../../../shared/owner/commands/commands.ts";
 import type { CommandAction } from "../../../shared/protocol/commands.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { type EpochMs, NEVER } from "../../../shared/time.ts";
-import type { ExecutedCommand } from "../owner.ts";
 import { getCapacity } from "./capacity.ts";
 
 /** A reset forgives all earlier usage. */
@@ -26,28 +24,24 @@ interface Quota {
 }
 
 /**
- * Returns when a client's ban ends after a command, by the owner's clock. Returns `undefined` if the command does not
- * affect bans.
+ * Returns when a client's manual ban ends after a command, by the owner's clock. Returns `undefined` if the command
+ * leaves it alone.
  */
-export function getBanEnd({ command: { action }, reply, account }: ExecutedCommand): EpochMs | undefined {
-  if ("error" in reply) {
-    return undefined;
-  }
+export function getManualBanEnd(action: CommandAction): EpochMs | undefined {
   if (action.kind === "block") {
     return action.until;
-  }
-  // A higher limit lifts an automatic ban. `BansEnforced` checks that it lifts no manual one.
-  if (action.kind === "override" && account && (account.policy.blockForMs ?? account.change) !== undefined) {
-    return getBannedUntil(account);
-  }
-  if (action.kind === "reset") {
-    return account?.manualBan?.until ?? NEVER;
   }
   return action.kind === "unblock" || action.kind === "unban" ? NEVER : undefined;
 }
 
+/** True if a command ends a client's automatic ban. An override ends it too, but only if it raises the limit. */
+export const endsAutoBan = ({ kind }: CommandAction): boolean =>
+  kind === "reset" || kind === "unblock" || kind === "unban";
+
 export class CommandHistory {
   readonly resets: Reset[] = [];
+  /** By the owner's clock. */
+  manualBanEnd: EpochMs = NEVER;
   readonly #rules: Quota;
   /** Ordered by time. The end of an override is added when the override starts. */
   #quotas: readonly Quota[];
@@ -59,6 +53,7 @@ export class CommandHistory {
 
   /** @param aheadMs how far the owner's clock is ahead */
   take(action: CommandAction, { at, granted }: Reset, aheadMs: number): void {
+    this.manualBanEnd = getManualBanEnd(action) ?? this.manualBanEnd;
     if (isReleaseAction(action)) {
       this.resets.push({ at, granted });
     }

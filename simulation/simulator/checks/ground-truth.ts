@@ -5,9 +5,11 @@
 import { getCalendarWindow } from "../../../shared/calendar.ts";
 import type { Client } from "../../../shared/isolate/clients/client.ts";
 import type { Decision } from "../../../shared/isolate/decision.ts";
-import { getAccountName } from "../../../shared/owner/accounts.ts";
+import type { Account } from "../../../shared/owner/account.ts";
+import { type Accounts, getAccountName } from "../../../shared/owner/accounts.ts";
 import type { RuleChange } from "../../../shared/protocol/change.ts";
 import type { CommandAction } from "../../../shared/protocol/commands.ts";
+import type { LeaseRequest } from "../../../shared/protocol/messages.ts";
 import { getLocalAllowance } from "../../../shared/rules/bounds/bound.ts";
 import { getOwnerName } from "../../../shared/rules/ids/owner-name.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
@@ -137,6 +139,8 @@ export class GroundTruth extends Observer {
   readonly #forgotten = new Map<Isolate, Map<string, number>>();
   /** When each isolate last had no connection to its hub. */
   readonly #getLastDisconnectedAt = new Map<Isolate, number>();
+  /** The newest rule change that a message has brought to each account since it was loaded. */
+  readonly #deliveredChanges = new WeakMap<Account, number>();
 
   /** @param definitions the world's rules as they are written */
   constructor(world: World, definitions: readonly object[] = []) {
@@ -188,6 +192,21 @@ export class GroundTruth extends Observer {
 
   override onRuleChangeReceived(isolate: Isolate, change: RuleChange): void {
     this.#findChanges(change)?.recordDelivery(isolate, change, this.world.scheduler.now);
+  }
+
+  override onLeaseRequestsReceived(accounts: Accounts, leaseRequests: readonly LeaseRequest[]): void {
+    for (const account of accounts.values()) {
+      for (const { key, change } of leaseRequests) {
+        if (change !== undefined && key === account.key) {
+          this.#deliveredChanges.set(account, Math.max(change.id, this.getDeliveredChange(account)));
+        }
+      }
+    }
+  }
+
+  /** Returns the id of the newest rule change that has reached an account since it was loaded, or 0. */
+  getDeliveredChange(account: Account): number {
+    return this.#deliveredChanges.get(account) ?? 0;
   }
 
   #findChanges({ ruleVersion }: RuleChange): ChangeHistory | undefined {

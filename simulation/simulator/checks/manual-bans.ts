@@ -9,7 +9,7 @@ import type { ExecutedCommand, Owner } from "../owner.ts";
 import type { Request } from "../request.ts";
 import { advance } from "./advance.ts";
 import { Checker } from "./checker.ts";
-import { getBanEnd } from "./command-history.ts";
+import { getManualBanEnd } from "./command-history.ts";
 import type { ClientHistory } from "./ground-truth.ts";
 
 /** Virtual times, ms. */
@@ -27,8 +27,7 @@ export class ManualBansEnforced extends Checker {
 
   override onCommandDurable({ clock }: Owner, done: ExecutedCommand): void {
     const history = this.truth.byAccount(getAccountName(done.command));
-    // A ban that outlasts an override may be an automatic one, which a rule change can lift.
-    const until = done.command.action.kind === "override" ? undefined : getBanEnd(done);
+    const until = "result" in done.reply ? getManualBanEnd(done.command.action) : undefined;
     if (history !== undefined && until !== undefined) {
       this.#blocks.set(history, { from: this.truth.world.scheduler.now, until: until - clock.aheadMs });
     }

@@ -3,61 +3,72 @@
  * a rejection, unless an isolate that holds one is unreachable.
  */
 import type { Decision } from "../../../shared/isolate/decision.ts";
-import { type Account, getBannedUntil } from "../../../shared/owner/account.ts";
 import { getAccountName } from "../../../shared/owner/accounts.ts";
-import { REVOKE_TIMEOUT } from "../../../shared/protocol/messages.ts";
-import { between, epochMs, windowAt, windowStart } from "../../../shared/time.ts";
+import { type LeaseReply, type LeaseRequest, REVOKE_TIMEOUT } from "../../../shared/protocol/messages.ts";
+import { epochMs, windowAt, windowStart } from "../../../shared/time.ts";
+import type { Isolate } from "../isolate.ts";
 import type { ExecutedCommand, Owner } from "../owner.ts";
 import type { Request } from "../request.ts";
 import { Checker } from "./checker.ts";
-import { getBanEnd } from "./command-history.ts";
-import type { ClientHistory } from "./ground-truth.ts";
+import { endsAutoBan, getManualBanEnd } from "./command-history.ts";
+import type { ClientHistory, RequestRecord } from "./ground-truth.ts";
 
-/** The cost that isolates may have spent which did not respond to a revocation, from a virtual time on. */
-interface LostLeases {
-  readonly at: number;
+/** What a reply has allowed an isolate to spend beyond its waiting requests. The times are virtual. */
+interface Lease {
+  readonly isolate: Isolate;
+  readonly source: string;
   readonly cost: number;
+  readonly from: number;
+  /** When the owner replied to the isolate's next report, or when the lease stops counting. */
+  until: number;
 }
 
 export class NoFalseRejections extends Checker {
   readonly name = "no-false-rejections";
-  readonly #bannedUntilByClient = new Map<ClientHistory, number>();
-  readonly #lost = new Map<ClientHistory, LostLeases[]>();
+  /** When each client's manual ban ends, and when a command last ended its automatic ban. */
+  readonly #manualBanEnds = new Map<ClientHistory, number>();
+  readonly #pardonedAt = new Map<ClientHistory, number>();
+  readonly #leases = new Map<ClientHistory, Lease[]>();
+  /** By source. */
+  readonly #isolates = new Map<string, Isolate>();
 
-  override onCommandExecuted({ clock }: Owner, done: ExecutedCommand): void {
-    const history = this.truth.byAccount(getAccountName(done.command));
-    const until = getBanEnd(done);
-    const { now } = this.truth.world.scheduler;
-    if (history !== undefined && until !== undefined) {
-      this.#bannedUntilByClient.set(history, Math.max(now, until - clock.aheadMs));
+  override onCommandExecuted({ clock }: Owner, { command, reply, at }: ExecutedCommand): void {
+    const history = this.truth.byAccount(getAccountName(command));
+    if (history === undefined || "error" in reply) {
+      return;
+    }
+    const until = getManualBanEnd(command.action);
+    if (until !== undefined) {
+      this.#manualBanEnds.set(history, Math.max(at, until - clock.aheadMs));
+    }
+    if (endsAutoBan(command.action)) {
+      this.#pardonedAt.set(history, at);
     }
   }
 
-  override onServed({ clock }: Owner, account: Account): void {
-    const { policy, key, leases } = account;
-    const history = this.truth.byAccount(`${policy.version}.${key}`);
-    if (history === undefined) {
+  override onLeaseRequestSent(isolate: Isolate, { source }: LeaseRequest): void {
+    this.#isolates.set(source, isolate);
+  }
+
+  override onReplySent(_owner: Owner, leaseRequest: LeaseRequest, reply: LeaseReply): void {
+    const { source, seq, spent, want } = leaseRequest;
+    const history = this.truth.byAccount(getAccountName(leaseRequest));
+    const isolate = this.#isolates.get(source);
+    if (history === undefined || isolate === undefined || reply.kind !== "granted" || reply.seq !== seq) {
       return;
     }
+
     const { now } = this.truth.world.scheduler;
-    const until = now + between(clock.now(), getBannedUntil(account));
-    this.#bannedUntilByClient.set(history, Math.max(until, this.#bannedUntilByClient.get(history) ?? 0));
-    // A connected isolate returns its lease when it is revoked.
-    const connectedSince = now - REVOKE_TIMEOUT - this.truth.propagationMs;
-    const isReceived = this.truth.world.isolates.every(
-      (one) => this.truth.getLastDisconnectedAt(one) < connectedSince,
-    );
-    let cost = 0;
-    for (const { isLost, unused, granted } of leases.all.values()) {
-      if (isLost && !isReceived) {
-        cost += unused + (granted?.cost ?? 0);
-      }
+    const leases = this.#leases.get(history) ?? [];
+    this.#leases.set(history, leases);
+    const last = leases.findLast((lease) => lease.source === source);
+    if (last !== undefined) {
+      last.until = Math.min(last.until, now);
     }
-    const lost = this.#lost.get(history) ?? [];
-    this.#lost.set(history, lost);
-    if (lost.at(-1)?.cost !== cost) {
-      lost.push({ at: now, cost });
-    }
+
+    // A lease can be spent for at most a window, and then counts for another.
+    const cost = want.reduce((left, one) => (one <= left ? left - one : left), reply.credit - spent);
+    leases.push({ isolate, source, cost, from: now, until: now + 2 * history.rule.window });
   }
 
   override onDecision(request: Request, { admitted, how, rule }: Decision): void {
@@ -66,33 +77,63 @@ export class NoFalseRejections extends Checker {
     }
     const index = request.rules.find((one) => this.truth.world.rules[one] === rule) ?? 0;
     const history = this.truth.of(index, request.client);
-    const cost = history.getCost(request);
     const { now } = this.truth.world.scheduler;
     const since = now - this.truth.propagationMs;
-    const quotas = history.orders
-      .quotas(since, now)
-      .flatMap((one) => (one.isOverride ? one : this.truth.listLimits(history, request.isolate, now, now)));
-    const max = Math.min(...quotas.map(({ capacity }) => capacity));
-    if (cost > max || (this.#bannedUntilByClient.get(history) ?? 0) > since) {
-      return;
-    }
     // The isolate may have missed the announcement that ended the block.
     if (how === "blocked" && this.truth.getLastDisconnectedAt(request.isolate) > since) {
       return;
     }
-    // The count grows only when a request arrives, or when an isolate does not respond to a revocation.
-    const moments = [
-      since,
-      ...history.requests.map(({ from }) => from),
-      ...(this.#lost.get(history) ?? []).map(({ at }) => at),
-    ].filter((at) => at >= since);
-    const counted = Math.max(...moments.map((then) => this.#countedAt(history, request, then)));
-    if (counted + cost <= max) {
+
+    const cost = history.getCost(request);
+    const { max, counted } = this.#measure(history, request, since, now);
+    if (counted + cost <= max && !this.#mayBeBanned(history, since)) {
       this.fail(
         `${request.client} was rejected with a cost of ${cost} (${how}) at ${request.isolate.name} under ${rule.name}, although the limit is ${max} ` +
           `and at most ${counted} counted in the last ${Math.ceil(this.truth.propagationMs)} ms`,
       );
     }
+  }
+
+  /** True if a command has banned the client, or one of its requests has earned a ban, that lasts beyond `since`. */
+  #mayBeBanned(history: ClientHistory, since: number): boolean {
+    if ((this.#manualBanEnds.get(history) ?? 0) > since) {
+      return true;
+    }
+
+    const { propagationMs, world } = this.truth;
+    const { rule, changes, requests } = history;
+    const banMs = Math.max(rule.blockFor ?? 0, ...changes.made.map(({ change }) => change.blockForMs ?? 0));
+    const pardonedAt = this.#pardonedAt.get(history) ?? 0;
+    const earliest = Math.max(since - banMs, pardonedAt < since ? pardonedAt : 0);
+    const hasEarnedBan = ({ request, cost, from, until, isAdmitted }: RequestRecord): boolean => {
+      if (isAdmitted || until < earliest) {
+        return false;
+      }
+      const decidedAt = Math.min(until, world.scheduler.now);
+      const { max, counted } = this.#measure(history, request, from - propagationMs, decidedAt);
+      return counted + cost > max;
+    };
+    return banMs > 0 && requests.some(hasEarnedBan);
+  }
+
+  /** Returns the lowest limit and the highest count that a request may have met between two times. */
+  #measure(
+    history: ClientHistory,
+    request: Request,
+    since: number,
+    until: number,
+  ): { readonly max: number; readonly counted: number } {
+    const quotas = history.orders
+      .quotas(since, until)
+      .flatMap((one) =>
+        one.isOverride ? one : this.truth.listLimits(history, request.isolate, until, until),
+      );
+    const max = Math.min(...quotas.map(({ capacity }) => capacity));
+
+    // The count grows only when a request arrives, or when an owner grants a lease.
+    const starts = [...history.requests, ...(this.#leases.get(history) ?? [])].map(({ from }) => from);
+    const moments = [since, ...starts.filter((at) => at >= since && at <= until)];
+    return { max, counted: Math.max(...moments.map((then) => this.#countedAt(history, request, then))) };
   }
 
   /** Returns the cost that was allowed, undecided or lost at that time. */
@@ -106,7 +147,15 @@ export class NoFalseRejections extends Checker {
         open += cost;
       }
     }
-    const lost = this.#lost.get(history)?.findLast(({ at }) => at <= then)?.cost ?? 0;
+
+    // A connected isolate returns its lease when it is revoked.
+    const connectedSince = then - REVOKE_TIMEOUT - this.truth.propagationMs;
+    let lost = 0;
+    for (const { isolate, cost, from, until } of this.#leases.get(history) ?? []) {
+      if (from <= then && until > then && this.truth.getLastDisconnectedAt(isolate) >= connectedSince) {
+        lost += cost;
+      }
+    }
     return countUsageAt(history, then, this.truth.maxLatencyMs) + open + lost;
   }
 }

@@ -12,7 +12,6 @@ import { type EpochMs, NEVER, windowAt } from "../../../shared/time.ts";
 import { type ExecutedCommand, type Owner, sumLeases } from "../owner.ts";
 import { getCapacity } from "./capacity.ts";
 import { Checker } from "./checker.ts";
-import { getBanEnd } from "./command-history.ts";
 
 /** After every grant, the usage in the last window plus all unused leases is within the limit. */
 export class GrantsWithinLimit extends Checker {
@@ -24,8 +23,8 @@ export class GrantsWithinLimit extends Checker {
   /** The end of the client's ban when the account was last checked. */
   readonly #lastBanEnd = new WeakMap<Account, EpochMs>();
 
-  /** The rule change at that time. A newer one may lift a ban, which `bans.ts` checks. */
-  readonly #changeIds = new WeakMap<Account, number | undefined>();
+  /** The newest rule change that had been delivered by then. A newer one may lift a ban, which `bans.ts` checks. */
+  readonly #changeIds = new WeakMap<Account, number>();
   /** Each record as it was last checked. Only its isolate's report or a command may reduce its lease. */
   readonly #leases = new WeakMap<LeaseRecord, Pick<LeaseRecord, "seq" | "unused">>();
 
@@ -67,9 +66,9 @@ export class GrantsWithinLimit extends Checker {
     for (const record of done.account?.leases.all.values() ?? []) {
       this.#leases.delete(record);
     }
-    const until = getBanEnd(done);
-    if (done.account !== undefined && until !== undefined) {
-      this.#lastBanEnd.set(done.account, until);
+    // `bans.ts` checks what a command does to a ban.
+    if (done.account !== undefined) {
+      this.#lastBanEnd.set(done.account, getBannedUntil(done.account));
     }
   }
 
@@ -88,10 +87,10 @@ export class GrantsWithinLimit extends Checker {
       this.#checkLease(source, share);
     }
     const lastBanEnd = this.#lastBanEnd.get(account) ?? NEVER;
-    const isLifted =
-      this.#changeIds.get(account) !== account.change?.id && getBannedUntil(account) !== lastBanEnd;
+    const changeId = this.truth.getDeliveredChange(account);
+    const isLifted = this.#changeIds.get(account) !== changeId && getBannedUntil(account) !== lastBanEnd;
     const isBanned = !isLifted && lastBanEnd > now;
-    this.#changeIds.set(account, account.change?.id);
+    this.#changeIds.set(account, changeId);
     this.#lastBanEnd.set(account, getBannedUntil(account));
     const rule = this.truth.byAccount(getName(account))?.rule;
     const counted = countUsage(account, rule === undefined || dependsOnResponse(rule), now);

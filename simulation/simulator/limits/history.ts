@@ -1,11 +1,9 @@
-/** Keeps the ledgers of a limit world. It watches requests, decisions and messages. From an owner's rows, it reads only a bucket's limits. */
+/** Keeps the ledgers of a limit world. It watches requests, decisions and messages, and reads no row of an owner. */
 import type { Decision } from "../../../shared/isolate/decision.ts";
 import type { KeyHasher } from "../../../shared/keys/key.ts";
-import type { Account } from "../../../shared/owner/account.ts";
-import { getLimitValue } from "../../../shared/owner/quota/quota.ts";
-import { decodeRow } from "../../../shared/owner/row.ts";
+import type { Accounts } from "../../../shared/owner/accounts.ts";
 import type { RuleChange } from "../../../shared/protocol/change.ts";
-import type { Adjustment } from "../../../shared/protocol/commands.ts";
+import type { Adjustment, Command } from "../../../shared/protocol/commands.ts";
 import type { RequestLimit } from "../../../shared/protocol/limit.ts";
 import type { LeaseReply, LeaseRequest } from "../../../shared/protocol/messages.ts";
 import { getOwnerName } from "../../../shared/rules/ids/owner-name.ts";
@@ -18,7 +16,7 @@ import { Observer } from "../observer.ts";
 import type { ExecutedCommand, Owner } from "../owner.ts";
 import type { Request } from "../request.ts";
 import type { World } from "../world.ts";
-import { type Entry, Ledger, sumCharged } from "./ledger.ts";
+import { type Entry, type Holding, Ledger, sumCharged } from "./ledger.ts";
 import { getMaxCapacity, LimitOracle, type Span } from "./oracle.ts";
 import type { LimitPlan } from "./plan.ts";
 
@@ -53,7 +51,6 @@ export class History extends Observer {
   readonly #awaited = new Map<string, number>();
   /** By isolate and client: the lease request whose reply last raised the isolate's credit. */
   readonly #lastGrants = new Map<string, { readonly sentAt: number; readonly receivedAt: number }>();
-  readonly #storedAccounts = new Map<Ledger, Account>();
   /** By isolate and tag: how often the client was evicted. */
   readonly #evictions = new Map<Isolate, Map<string, number>>();
 
@@ -359,6 +356,14 @@ export class History extends Observer {
       return;
     }
     const { isolate, ledger } = sent;
+    // A request replaces the limits that had reached the owner before it left. Without a number, it keeps the last one.
+    const replacesLimit = leaseRequest.want.length > 0 && leaseRequest.keepsLimit !== true;
+    for (const rate of replacesLimit ? ledger.rates : []) {
+      if (rate.from < sent.at && (!rate.isNumber || leaseRequest.codeLimit !== undefined)) {
+        rate.until = Math.min(rate.until, this.now);
+      }
+    }
+
     const last = ledger.holdings.findLast((holding) => holding.isolate === isolate);
     if (last !== undefined) {
       last.reportedAt = this.now;
@@ -390,23 +395,24 @@ export class History extends Observer {
     }
   }
 
-  override onRowStored(_owner: Owner, _name: string, row: Uint8Array): void {
-    const account = this.shape.algorithm === "token-bucket" ? decodeRow(row) : undefined;
-    const ledger = account && this.findLedger(account.key);
-    if (account === undefined || ledger === undefined) {
-      return;
+  override onLeaseRequestsReceived(_accounts: Accounts, leaseRequests: readonly LeaseRequest[]): void {
+    for (const leaseRequest of leaseRequests) {
+      this.#addRate(leaseRequest);
     }
+  }
 
-    // One request can bring both a temporary change and the limit that replaces it, so that no row has the changed limit.
-    const previous = this.#storedAccounts.get(ledger);
-    const isNewChange = account.change !== undefined && account.change.id !== previous?.change?.id;
-    if (previous !== undefined && isNewChange && previous.policy.plan === account.policy.plan) {
-      ledger.replacedLimits.set(getLimitValue({ ...previous, change: account.change }).limit, this.now);
-    }
+  override onCommandExecuted(_owner: Owner, { command }: ExecutedCommand): void {
+    this.#addRate(command);
+  }
 
-    this.#storedAccounts.set(ledger, account);
-    ledger.replacedLimits.set(ledger.storedLimit, this.now);
-    ledger.storedLimit = getLimitValue(account).limit;
+  #addRate({ key, rule, codeLimit }: LeaseRequest | Command): void {
+    const isNumber = typeof codeLimit === "number";
+    this.findLedger(key)?.rates.push({
+      limit: isNumber ? codeLimit : rule.limit,
+      isNumber,
+      from: this.now,
+      until: Number.POSITIVE_INFINITY,
+    });
   }
 
   override onCommandDurable({ clock }: Owner, done: ExecutedCommand): void {
@@ -442,9 +448,12 @@ export class History extends Observer {
     });
   }
 
-  #addRefund(ledger: Ledger, cost: number, { at, lost }: ExecutedCommand): void {
-    const isolates = lost.flatMap((source) => this.#leaseRequests.get(`${source} 1`)?.isolate ?? []);
-    ledger.refunds.push({ at, cost, lost: isolates });
+  #addRefund(ledger: Ledger, cost: number, { at }: ExecutedCommand): void {
+    const { hi, lo } = ledger.tag;
+    const mayBeLost = ({ isolate, from, reportedAt }: Holding): boolean =>
+      (reportedAt > at && !this.hasReceived(isolate, from, Number.POSITIVE_INFINITY)) ||
+      this.#evictions.get(isolate)?.has(`${hi} ${lo}`) === true;
+    ledger.refunds.push({ at, cost, lost: ledger.holdings.filter(mayBeLost).map(({ isolate }) => isolate) });
   }
 
   /** @param aheadMs how far the owner's clock is ahead */

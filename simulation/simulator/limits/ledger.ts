@@ -39,7 +39,7 @@ export interface Entry extends Statement {
 export interface Refund {
   readonly at: number;
   readonly cost: number;
-  /** The isolates whose leases the owner had given up as lost. */
+  /** The isolates that held a lease then, and that a fault may have kept from returning it. */
   readonly lost: readonly Isolate[];
 }
 
@@ -82,6 +82,15 @@ export interface Holding {
   reportedAt: number;
 }
 
+/** The limit that a message has stated to the owner. A bucket may refill at that rate until a later request replaces it. */
+export interface StatedRate {
+  readonly limit: number;
+  /** True for a limit from code, to which no temporary change applies. */
+  readonly isNumber: boolean;
+  readonly from: number;
+  until: number;
+}
+
 export class Ledger {
   readonly client: string;
   readonly key: string;
@@ -102,10 +111,8 @@ export class Ledger {
   readonly setCounts: SetCount[] = [];
   /** By idempotency key: the first adjustment that became durable. The later ones must have no effect. */
   readonly adjustments = new Map<string | undefined, ExecutedCommand>();
-  /** The limit of the latest request that the owner has stored. */
-  storedLimit = 0;
-  /** The limits that it stored before, each with the last time at which it was replaced. */
-  readonly replacedLimits = new Map<number, number>();
+  /** By arrival at the owner. */
+  readonly rates: StatedRate[] = [];
   /** When an isolate first got a reply to a lease request with a number. The owner has stored a number since. */
   numberStoredAt: number = Number.POSITIVE_INFINITY;
 

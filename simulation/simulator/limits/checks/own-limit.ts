@@ -5,7 +5,7 @@
  */
 import type { LimitValue } from "../../../../shared/protocol/limit.ts";
 import type { Request } from "../../request.ts";
-import { type Entry, type Ledger, type Refund, sumCharged } from "../ledger.ts";
+import { type Entry, type Ledger, type Refund, type StatedRate, sumCharged } from "../ledger.ts";
 import { getMaxCapacity, type Span } from "../oracle.ts";
 import { describeEntry, LimitChecker } from "./checker.ts";
 
@@ -97,6 +97,7 @@ export class OwnLimit extends LimitChecker {
     const since = Math.max(boundary + span.errorMs, history.now - 2 * window);
     const counted = this.#getCounted(ledger, entry, since);
     const driftMs = history.getDrift(ledger, since - window);
+    const rates = this.#listRates(ledger, since, span.errorMs);
     const getExcess = ({ limit, capacity }: LimitValue): number => {
       let [missing, last] = [0, since];
       // Each request counts from its arrival at the earliest, and all of them count by now.
@@ -105,14 +106,14 @@ export class OwnLimit extends LimitChecker {
         // A debt of more than one window is forgiven.
         missing = Math.min(
           capacity + limit,
-          Math.max(0, missing - getRefill(ledger, limit, last, from) / window) + charged,
+          Math.max(0, missing - getRefill(rates, limit, last, from) / window) + charged,
         );
         last = from;
       }
       return (
         Math.max(
           entry.cost,
-          missing - sumRefunds(ledger, counted, since) - (getRate(ledger, limit, since) * driftMs) / window,
+          missing - sumRefunds(ledger, counted, since) - (getRate(rates, limit, since) * driftMs) / window,
         ) - capacity
       );
     };
@@ -121,19 +122,37 @@ export class OwnLimit extends LimitChecker {
       ? undefined
       : `with ${excess.toFixed(2)} too few tokens under ${JSON.stringify(limits)}`;
   }
+
+  /**
+   * Lists the limits that messages have stated since a time, and the operator's temporary changes of them. A request sees the
+   * bucket as if its limit had always applied, but a change applies only from its start.
+   */
+  #listRates({ rates }: Ledger, since: number, errorMs: number): readonly Rate[] {
+    const stated = rates.filter(({ until }) => until > since);
+    const ruleUntil = Math.max(0, ...stated.filter(({ isNumber }) => !isNumber).map(({ until }) => until));
+    const changed = this.history.oracle.made.map(({ change, at }) => ({
+      limit: change.limit ?? 0,
+      from: at,
+      until: Math.min(ruleUntil, change.until + errorMs),
+    }));
+    return [...stated.map((rate) => ({ ...rate, from: 0 })), ...changed];
+  }
 }
 
+type Rate = Omit<StatedRate, "isNumber">;
+
 /** A lower limit slows a bucket only from the time at which it replaces the higher one. */
-const getRate = ({ storedLimit, replacedLimits }: Ledger, limit: number, at: number): number =>
-  Math.max(limit, storedLimit, ...[...replacedLimits].map(([former, until]) => (until > at ? former : 0)));
+const getRate = (rates: readonly Rate[], limit: number, at: number): number =>
+  Math.max(limit, ...rates.filter(({ from, until }) => from <= at && until > at).map((rate) => rate.limit));
 
 /** Returns the tokens that a bucket gains between two times, multiplied by the window. */
-function getRefill(ledger: Ledger, limit: number, from: number, until: number): number {
-  if (from >= until) {
-    return 0;
-  }
-  const next = Math.min(until, ...[...ledger.replacedLimits.values()].filter((at) => at > from));
-  return getRate(ledger, limit, from) * (next - from) + getRefill(ledger, limit, next, until);
+function getRefill(rates: readonly Rate[], limit: number, from: number, until: number): number {
+  const changes = rates.flatMap((rate) => [rate.from, rate.until]).filter((at) => at > from && at < until);
+  const times = [from, ...changes.sort((a, b) => a - b)];
+  return times.reduce(
+    (sum, at, index) => sum + getRate(rates, limit, at) * Math.max(0, (times[index + 1] ?? until) - at),
+    0,
+  );
 }
 
 /**
