@@ -54,34 +54,6 @@ export interface AdjustmentRequest extends Omit<LimitRequest, "cost" | "holdMs" 
   readonly who?: string | undefined;
 }
 
-export interface ChargeRequest extends Omit<AdjustmentRequest, "who"> {
-  /** The cost of the work. A fraction is rounded up. */
-  readonly cost: number;
-}
-
-export interface TopUpRequest extends AdjustmentRequest {
-  /** The quota to add until the current period ends, or the credits to add. */
-  readonly amount: number;
-  /**
-   * Adds credits instead of quota for the current period. Credits are spent after each period's own quota,
-   * and last until they are spent. A negative amount takes credits back.
-   */
-  readonly carryOver?: boolean | undefined;
-  /**
-   * With `carryOver`: when the credits expire, as a `Date`, Unix time in milliseconds, or an ISO date. By
-   * default they never do.
-   */
-  readonly expiresAt?: Date | number | string | undefined;
-}
-
-export interface RefundRequest extends AdjustmentRequest, Pick<LimitRequest, "cost"> {
-  /**
-   * When the cost was charged, as a `Date`, Unix time in milliseconds, or an ISO date. The refund then
-   * applies to the period of that charge. By default it applies to the current period.
-   */
-  readonly chargedAt?: Date | number | string | undefined;
-}
-
 export interface UsageRequest {
   readonly rule: string;
   /** Returns only this client's usage. Defaults to all clients. */

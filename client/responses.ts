@@ -7,6 +7,7 @@ import type {
   Adjusted,
   Blocked,
   Denied,
+  Done,
   Failed,
   Forgotten,
   Outcome,
@@ -102,8 +103,10 @@ export function parseSettled(body: unknown): Settled {
   return { kind: "settled", isFound: found };
 }
 
-export const readWarning = (body: unknown): { readonly warning?: string } =>
+const readWarning = (body: unknown): { readonly warning?: string } =>
   isObject(body) && typeof body.warning === "string" ? { warning: body.warning } : {};
+
+export const parseDone = (body: unknown): Done => ({ kind: "done", ...readWarning(body) });
 
 export const parseBlocked = (body: unknown): Blocked => ({
   kind: "done",

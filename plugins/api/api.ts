@@ -1,7 +1,7 @@
 /**
  * The HTTP API. It is served under its own path prefix on every host of the Worker. If the request has no
  * valid token, or no token is configured, every path responds as if it did not exist. The routes are in
- * `routes.ts`.
+ * `operations.ts`.
  */
 
 import type { IRequest } from "itty-router";

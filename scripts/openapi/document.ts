@@ -1,10 +1,11 @@
 /** Builds the OpenAPI 3.1 document of the HTTP API. */
 import * as v from "valibot";
 import { PERMITTED_TOKENS } from "../../plugins/api/auth/permissions.ts";
+import { OPERATIONS, type Operation, type OperationName } from "../../plugins/api/operations.ts";
 import { NOT_FOUND_MESSAGE } from "../../shared/protocol/not-found.ts";
+import { type Content, DESCRIPTIONS, type Description } from "./descriptions.ts";
 import { CHANGE } from "./examples.ts";
-import { convertSchemas, createRef, type JsonSchema, type Schemas } from "./json-schema.ts";
-import { type Content, OPERATIONS, type Operation } from "./operations.ts";
+import { convertSchemas, createRef, describeFields, type JsonSchema, type Schemas } from "./json-schema.ts";
 import { PATH_PARAMETERS, REQUEST_SCHEMAS } from "./requests.ts";
 import { RESPONSE_SCHEMAS } from "./responses.ts";
 
@@ -54,8 +55,9 @@ export interface OpenApiDocument {
   readonly [field: string]: unknown;
 }
 
-function buildContent(contents: readonly Content[]): ContentMap {
-  const entries = contents.map(({ type = "application/json", schema, examples }) => [
+/** @param declared the name of the schema that the operation declares */
+function buildContent(contents: readonly Content[], declared?: string): ContentMap {
+  const entries = contents.map(({ type = "application/json", schema = declared, examples }) => [
     type,
     {
       schema: typeof schema === "string" ? createRef(schema) : schema,
@@ -146,21 +148,52 @@ function buildParameters(fields: Schemas, location: Parameter["in"]): readonly P
   }));
 }
 
-function buildOperation(operation: Operation, tag: string): OperationObject {
-  const {
-    route,
-    id,
-    permission,
-    summary,
-    description,
-    deprecated,
-    query = {},
-    body,
-    result,
-    errors = [],
-  } = operation;
+/** An operation's declaration with its description. */
+interface DescribedOperation extends Description {
+  readonly name: string;
+  readonly tag: string;
+  readonly declared: Operation;
+}
+
+/** Throws if an operation has no description, or if the two differ in their query parameters. */
+function describeOperations(): readonly DescribedOperation[] {
+  const described = Object.entries(DESCRIPTIONS).flatMap(([tag, descriptions]) =>
+    Object.entries<Description>(descriptions).map(
+      ([name, description]): DescribedOperation => ({
+        ...description,
+        name,
+        tag,
+        declared: OPERATIONS[name as OperationName],
+      }),
+    ),
+  );
+
+  for (const [name, { query = [] }] of Object.entries<Operation>(OPERATIONS)) {
+    const found = described.find((operation) => operation.name === name);
+    if (found === undefined || Object.keys(found.query ?? {}).join() !== query.join()) {
+      throw new Error(
+        `scripts/openapi/descriptions.ts must describe ${name}, with the query parameters [${query}]`,
+      );
+    }
+  }
+  return described;
+}
+
+/** Returns the schemas of the bodies that the operations declare, by name. */
+function describeDeclaredBodies(operations: readonly DescribedOperation[]): Schemas {
+  const schemas = operations.flatMap(({ declared, body }) =>
+    declared.body && body && "fields" in body
+      ? [[body.schema, v.strictObject(describeFields(declared.body, body.fields))]]
+      : [],
+  );
+  return Object.fromEntries(schemas);
+}
+
+function buildOperation(operation: DescribedOperation): OperationObject {
+  const { name, tag, summary, description, deprecated, query = {}, body, result, errors = [] } = operation;
+  const { route, permission, result: declaredResult } = operation.declared;
   const parameters = [
-    ...buildParameters(PATH_PARAMETERS, "path").filter(({ name }) => route.includes(`{${name}}`)),
+    ...buildParameters(PATH_PARAMETERS, "path").filter((parameter) => route.includes(`:${parameter.name}`)),
     ...buildParameters(query, "query"),
   ];
   const statuses = [
@@ -170,7 +203,7 @@ function buildOperation(operation: Operation, tag: string): OperationObject {
     ...[404, 503, ...errors],
   ];
   return {
-    operationId: id,
+    operationId: name,
     tags: [tag],
     summary,
     description,
@@ -179,7 +212,7 @@ function buildOperation(operation: Operation, tag: string): OperationObject {
     ...(parameters.length > 0 && { parameters }),
     ...(body && { requestBody: { required: true, content: buildContent([body]) } }),
     responses: {
-      200: { description: "The result.", content: buildContent(result) },
+      200: { description: "The result.", content: buildContent(result, declaredResult) },
       ...Object.fromEntries(
         statuses.map((status) => [status, { $ref: `#/components/responses/${getErrorName(status)}` }]),
       ),
@@ -191,12 +224,12 @@ const describeToken = (description: string) => ({ type: "http", scheme: "bearer"
 
 export function buildDocument(): OpenApiDocument {
   const paths: Record<string, Record<string, OperationObject>> = {};
-  for (const [tag, operations] of Object.entries(OPERATIONS)) {
-    for (const operation of operations) {
-      const [method = "", path = ""] = operation.route.split(" ");
-      paths[path] = { ...paths[path], [method.toLowerCase()]: buildOperation(operation, tag) };
-    }
+  const operations = describeOperations();
+  for (const operation of operations) {
+    const [method = "", path = ""] = operation.declared.route.replace(/:(\w+)\+?/g, "{$1}").split(" ");
+    paths[path] = { ...paths[path], [method.toLowerCase()]: buildOperation(operation) };
   }
+
   return {
     openapi: "3.1.0",
     info: {
@@ -208,7 +241,7 @@ export function buildDocument(): OpenApiDocument {
       license: { name: "MIT", identifier: "MIT" },
     },
     servers: [{ url: "/_onecount" }],
-    tags: Object.keys(OPERATIONS).map((name) => ({ name })),
+    tags: Object.keys(DESCRIPTIONS).map((name) => ({ name })),
     paths,
     components: {
       securitySchemes: {
@@ -219,7 +252,11 @@ export function buildDocument(): OpenApiDocument {
         ),
       },
       responses: buildErrorResponses(),
-      schemas: convertSchemas({ ...REQUEST_SCHEMAS, ...RESPONSE_SCHEMAS }),
+      schemas: convertSchemas({
+        ...REQUEST_SCHEMAS,
+        ...describeDeclaredBodies(operations),
+        ...RESPONSE_SCHEMAS,
+      }),
     },
   };
 }

@@ -2,6 +2,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { ROOT } from "../entries.ts";
+import { buildClientRoutes } from "./client-routes.ts";
 import { buildDocument } from "./document.ts";
 import { buildReferencePage } from "./reference.ts";
 
@@ -15,6 +16,7 @@ export function buildOpenApiFiles(): Readonly<Record<string, string>> {
     "schema/openapi.json": `${JSON.stringify(document, undefined, 2)}\n`,
     // The Worker gets the document as one string. An object would be built at the start of every isolate.
     [EMBEDDED_TEXT]: `${JSON.stringify(JSON.stringify(document))}\n`,
+    "client/generated/routes.ts": buildClientRoutes(document),
     "docs/reference/http-routes.md": buildReferencePage(document),
   };
 }

@@ -104,7 +104,7 @@ describe("the routes", () => {
     ),
   );
 
-  it("of the router are exactly those of the OpenAPI document (else: edit scripts/openapi/operations.ts)", () => {
+  it("of the router are exactly those of the OpenAPI document (else: npm run generate)", () => {
     const routed = router.routes.map(
       ([method, , , path]) => `${method} ${path?.replace(/:(\w+)\+?/g, "{$1}")}`,
     );

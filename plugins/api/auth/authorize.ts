@@ -18,7 +18,7 @@ export function authorizeRoute({ token }: ApiCall, permission: Permission): void
 }
 
 /**
- * Checks the input of `limit`, `peek`, `acquire`, `charge` or `record`, and returns it. Fields of the wrong type are
+ * Checks the rules that the input of a call names, and returns that input. Fields of the wrong type are
  * left to the validator, which refuses them.
  */
 export function authorizeCounting(call: ApiCall, input: unknown): unknown {

@@ -5,10 +5,7 @@
 
 import type { ClientStatus } from "../../../shared/client-status.ts";
 import { IP_PREFIX } from "../../../shared/request/address.ts";
-import { ceilCost } from "../../../shared/rules/costs/cost.ts";
 import { WHOLE_SITE } from "../../../shared/rules/lists/site-bans.ts";
-import { adjust } from "../../../worker/operations/adjustments/adjustments.ts";
-import { charge } from "../../../worker/operations/adjustments/charge.ts";
 import { commandSite, parseAddress } from "../../../worker/operations/bans/site-commands.ts";
 import type { Scope } from "../../../worker/operations/call.ts";
 import {
@@ -23,15 +20,10 @@ import {
   hasQuota,
 } from "../../../worker/operations/commands/command-results.ts";
 import { type Counter, lookUp } from "../../../worker/operations/counter.ts";
-import { describeAdjustment } from "../../../worker/operations/outcome.ts";
-import type { AdjustmentType } from "../../../worker/operations/request-bounds.ts";
-import { parseBindingOptions } from "../../../worker/remote/binding-options.ts";
 import { parseBlock, parseKey, parseOverride } from "../../../worker/remote/limit-request.ts";
-import { toDecision } from "../../../worker/remote/requests-api.ts";
-import type { AccountState, AdjustmentDecision } from "../../../worker/remote/results.ts";
+import type { AccountState } from "../../../worker/remote/results.ts";
 import type { HubsApi } from "../hubs-api.ts";
 import type { BanHints, StatusResult } from "../logic/status-query.ts";
-import { parseAdjustment, parseCharge } from "./adjustment-schemas.ts";
 import { addBanReasons } from "./ban-reasons.ts";
 import { commandByAddress } from "./counter-address.ts";
 import { addHiddenBans } from "./hashed-clients.ts";
@@ -123,32 +115,6 @@ export class AccountsApi {
     params: unknown,
   ): Promise<ClientOutcome> {
     return commandUnlogged(this.#scope, client, parseCommand(kind, params));
-  }
-
-  async adjust(type: AdjustmentType, input: unknown): Promise<AdjustmentDecision> {
-    const { rule, key, plan, anchor, who, by, ...adjustment } = parseAdjustment(type, input);
-    const amount = type === "refund" ? ceilCost(adjustment.amount) : adjustment.amount;
-    const outcome = await adjust(
-      this.#scope,
-      { rule, key, plan, anchor, who, byHash: by === "hash" },
-      {
-        ...adjustment,
-        type,
-        amount,
-        isDefaultAmount: type === "refund" && (input as { cost?: unknown }).cost === undefined,
-      },
-    );
-    return { ...toDecision(outcome), ...describeAdjustment(outcome) };
-  }
-
-  /** @param limit only the service binding accepts it */
-  async charge(input: unknown, limit?: number | "unlimited" | null): Promise<AdjustmentDecision> {
-    const { idempotencyKey, ...request } = parseCharge(input);
-    const [{ rule }] = this.#scope.rules.listByName(request.rule);
-    const call = { ...request, ...parseBindingOptions(rule, { limit }) };
-
-    const outcome = await charge(this.#scope, call, idempotencyKey);
-    return { ...toDecision(outcome), ...describeAdjustment(outcome) };
   }
 
   /** Returns each counter that the key may stand for, including those of plans. */

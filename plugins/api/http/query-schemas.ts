@@ -86,51 +86,30 @@ export const parsePeriodQuery = /* @__PURE__ */ createParser(periodQuerySchema, 
   by: '"hour", "day", "month" or "period"',
 });
 
-const listParameters = (...schemas: readonly { readonly entries: object }[]): readonly string[] =>
+export const listParameters = (...schemas: readonly { readonly entries: object }[]): readonly string[] =>
   schemas.flatMap(({ entries }) => Object.keys(entries));
 
-/** Returns the query parameters of a route, such as `GET /v1/usage`. */
-function getQueryParameters(route: string): readonly string[] {
-  if (route.includes("/:key")) {
-    return listParameters(hashQuerySchema);
-  }
-  switch (route) {
-    case "GET /v1/usage":
-      return listParameters(usageQuerySchema, periodQuerySchema);
-    case "GET /v1/live":
-      return listParameters(liveQuerySchema, hashQuerySchema);
-    case "GET /v1/history":
-      return listParameters(historyQuerySchema);
-    case "GET /v1/claims":
-      return listParameters(claimsQuerySchema);
-    case "GET /v1/blocks":
-    case "GET /v1/overrides":
-    case "GET /v1/credits":
-      return listParameters(listQuerySchema);
-    case "GET /v1/rules":
-      return ["details"];
-    default:
-      return [];
-  }
-}
+export const USAGE_PARAMETERS = listParameters(usageQuerySchema, periodQuerySchema);
 
 /** The parameters that clients commonly add to get past caches. A number, as in `?1798345`, is one too. */
 const CACHE_BUSTER = /^(_|_?ts?|v|cb|nocache|cachebust(er)?|timestamp|[\d.]+)$/i;
 
 /** Returns the query without cache busters. A name stays if it could be a truncated parameter, such as `t` for `to`. */
 export function removeCacheBusters<Value>(
-  route: string,
+  allowed: readonly string[],
   query: Record<string, Value>,
 ): Record<string, Value> {
   const isKept = (name: string): boolean =>
-    !CACHE_BUSTER.test(name) ||
-    getQueryParameters(route).some((known) => known.startsWith(name.toLowerCase()));
+    !CACHE_BUSTER.test(name) || allowed.some((known) => known.startsWith(name.toLowerCase()));
   return Object.fromEntries(Object.entries(query).filter(([name]) => isKept(name)));
 }
 
 /** Refuses a parameter that a route does not read. A misspelled one would silently select other data. */
-export function checkQueryParameters(route: string, query: object, kind = "query parameter"): void {
-  const allowed = getQueryParameters(route);
+export function checkQueryParameters(
+  allowed: readonly string[],
+  query: object,
+  kind = "query parameter",
+): void {
   const unknown = Object.entries(query).find(
     ([name, value]) => value !== undefined && !allowed.includes(name),
   );

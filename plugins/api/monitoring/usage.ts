@@ -14,7 +14,7 @@ import {
 } from "../../usage/periods.ts";
 import { fetchUsageReport, formatTime, type Period } from "../../usage/report.ts";
 import type { ClientUsage, UsageReport } from "../../usage/report-types.ts";
-import { checkQueryParameters, parsePeriodQuery } from "../http/query-schemas.ts";
+import { checkQueryParameters, parsePeriodQuery, USAGE_PARAMETERS } from "../http/query-schemas.ts";
 
 type UsageParameters = Readonly<Record<string, unknown>>;
 
@@ -23,7 +23,7 @@ const HOURS_MAX = 401 * 24;
 
 export function fetchUsage(source: UsageSource, rule: Rule, query: UsageParameters): Promise<UsageReport> {
   // The query may also be the body of a POST request, or an argument of the service binding.
-  checkQueryParameters("GET /v1/usage", query, "field");
+  checkQueryParameters(USAGE_PARAMETERS, query, "field");
   const periodField = ["anchor", "at"].find((name) => query[name] !== undefined);
   if (query.by === "period" || (query.by === undefined && periodField !== undefined)) {
     return fetchUsageByPeriod(source, rule, query);

@@ -1,5 +1,5 @@
-/** The routes of the HTTP API, as the document describes them. A test compares them with the router in `plugins/api/routes.ts`. */
-import type { Permission } from "../../plugins/api/auth/permissions.ts";
+/** The texts and examples of the operations that `plugins/api/operations.ts` declares. */
+import type { OPERATIONS, OperationName } from "../../plugins/api/operations.ts";
 import {
   ACCOUNT,
   ALLOWED,
@@ -14,38 +14,61 @@ import {
   RULE,
 } from "./examples.ts";
 import type { JsonSchema, Schemas } from "./json-schema.ts";
-import { INACTIVE_DEFINITION, QUERIES, type REQUEST_SCHEMAS } from "./requests.ts";
+import {
+  adjustment,
+  anchor,
+  by,
+  INACTIVE_DEFINITION,
+  key,
+  person,
+  QUERIES,
+  type REQUEST_SCHEMAS,
+  rule,
+  who,
+} from "./requests.ts";
 import type { RESPONSE_SCHEMAS } from "./responses.ts";
 
 export interface Content<Name extends string = string> {
-  /** The name of a schema, or a schema. */
-  readonly schema: Name | JsonSchema;
+  /** The name of a schema, or a schema. The default is the result that the operation declares. */
+  readonly schema?: Name | JsonSchema;
   /** The default is `application/json`. */
   readonly type?: string;
   /** Examples by name. */
   readonly examples?: Readonly<Record<string, unknown>>;
 }
 
-export interface Operation {
-  /** The method and the path. */
-  readonly route: `${"GET" | "POST" | "PUT" | "DELETE"} /${string}`;
-  /** Generators name their functions after it. */
-  readonly id: string;
-  readonly permission: Permission;
+/** Describes a body whose schema the operation declares. */
+export interface DeclaredBody<Field extends PropertyKey = string> extends Content {
+  /** The name that the schema gets in the document. */
+  readonly schema: string;
+  readonly fields: Readonly<Record<Field, string>>;
+}
+
+export interface Description<Body = Content | DeclaredBody> {
   readonly summary: string;
   readonly description?: string;
   readonly query?: Schemas;
-  readonly body?: Content<keyof typeof REQUEST_SCHEMAS>;
+  readonly body?: Body;
   readonly result: readonly Content<keyof typeof RESPONSE_SCHEMAS>[];
-  /** The error statuses other than those that follow from the fields above. */
+  /** The error statuses other than those that follow from the operation's declaration. */
   readonly errors?: readonly (409 | 501)[];
   readonly deprecated?: true;
 }
 
-const json = <const Name extends string>(schema: Name, example: unknown): Content<Name> => ({
+type SharedBody = Content<keyof typeof REQUEST_SCHEMAS>;
+
+/** The type checker reports a field of a declared body that has no description. */
+type Descriptions = {
+  readonly [Name in OperationName]?: (typeof OPERATIONS)[Name] extends { body: { entries: infer Entries } }
+    ? Description<DeclaredBody<keyof Entries>>
+    : Description<SharedBody>;
+};
+
+const json = <const Name extends string>(schema: Name, example: unknown) => ({
   schema,
   examples: { example },
 });
+const showResult = (example: unknown): readonly Content<never>[] => [{ examples: { example } }];
 const text = (type: string, example: string): Content<never> => ({
   type,
   schema: { type: "string" },
@@ -77,11 +100,8 @@ function showAccount(fields: object = {}, found?: true) {
   return [json("ClientResult", { rule, found, decision, accounts: [account], statuses })];
 }
 
-const COUNTING: readonly Operation[] = [
-  {
-    route: "POST /v1/limit",
-    id: "limit",
-    permission: "count",
+const COUNTING: Descriptions = {
+  limit: {
     summary: "Count a request",
     description:
       "Counts a request, and returns the decision whether to allow it. A rejection also has status 200, so read `decision.success`. The body is one request, one request under several rules (`all`), or a batch of independent requests (`requests`). In the response to a batch, each item is a decision or an error.",
@@ -95,7 +115,6 @@ const COUNTING: readonly Operation[] = [
     },
     result: [
       {
-        schema: "LimitResult",
         examples: {
           allowed: { decision: ALLOWED },
           rejected: { decision: REJECTED },
@@ -109,117 +128,125 @@ const COUNTING: readonly Operation[] = [
       },
     ],
   },
-  {
-    route: "POST /v1/peek",
-    id: "peek",
-    permission: "any",
+  peek: {
     summary: "Check a request without counting it",
     description: "Returns the decision that `POST /v1/limit` would make now.",
     body: json("PeekBody", REQUEST),
-    result: [json("LimitResult", { decision: REJECTED })],
+    result: showResult({ decision: REJECTED }),
   },
-  {
-    route: "POST /v1/acquire",
-    id: "acquire",
-    permission: "count",
+  acquire: {
     summary: "Wait for quota and reserve it",
     description:
       "Waits up to `waitMs` until the client has enough quota, and then sets the cost aside as a reservation. Waiting callers are served in order of arrival, worldwide. An allowed decision has a `receipt`. When your work is done, pass that receipt to `POST /v1/settle`.",
     body: json("AcquireBody", { ...REQUEST, waitMs: 5_000 }),
-    result: [
-      json("DecisionResult", { decision: { ...ALLOWED, source: "owner", how: "owner", receipt: RECEIPT } }),
-    ],
+    result: showResult({ decision: { ...ALLOWED, source: "owner", how: "owner", receipt: RECEIPT } }),
   },
-  {
-    route: "POST /v1/settle",
-    id: "settle",
-    permission: "count",
+  settle: {
     summary: "Report the actual cost of reserved work",
     description:
       "Ends a reservation that `POST /v1/acquire` made, or that `POST /v1/limit` made with `holdMs`. The client is charged the actual cost instead of the reserved cost. A second call with the same receipt changes nothing.",
     body: json("SettleBody", { receipt: RECEIPT, cost: 3 }),
     result: [json("SettleResult", { found: true })],
   },
-  {
-    route: "POST /v1/record",
-    id: "record",
-    permission: "count",
+  record: {
     summary: "Record usage",
     description:
       "Adds an amount to the client's usage report, without counting it against the limit. Use it to bill the cost of a reservation, which the report does not include otherwise.",
-    body: json("RecordRequest", { ...REQUEST, amount: 250 }),
+    body: {
+      ...json("RecordRequest", { ...REQUEST, amount: 250 }),
+      fields: {
+        rule,
+        key,
+        amount: "The usage to add. A fraction is rounded up.",
+        anchor:
+          "The date from which the client's billing periods are counted. Pass the same anchor as in the client's requests.",
+      },
+    },
     result: [json("RecordResult", { recorded: true })],
     errors: [501],
   },
-];
+};
 
 const CUSTOMER = { ...REQUEST, rule: "monthly" };
-const showQuota = (limit: number, remaining: number) => [
-  json("AdjustmentResult", {
+const showQuota = (limit: number, remaining: number) =>
+  showResult({
     decision: { ...ALLOWED, ...buildQuota(CUSTOMER.rule, limit, remaining), source: "owner", how: "owner" },
     duplicate: false,
-  }),
-];
+  });
 
-const ADJUSTMENTS: readonly Operation[] = [
-  {
-    route: "POST /v1/charge",
-    id: "charge",
-    permission: "count",
+const ADJUSTMENTS: Descriptions = {
+  charge: {
     summary: "Charge for work that is done",
     description:
       "Adds `cost` to the client's counter and to its usage report, even if the client is over its limit or banned. The period's quota pays first, and then the client's credits. The rest is no debt of the next period.",
-    body: json("ChargeRequest", { ...CUSTOMER, cost: 250, idempotencyKey: "job-52" }),
+    body: {
+      ...json("ChargeRequest", { ...CUSTOMER, cost: 250, idempotencyKey: "job-52" }),
+      fields: {
+        rule,
+        key,
+        cost: "The cost of the work. A fraction is rounded up.",
+        plan: adjustment.plan,
+        anchor,
+        idempotencyKey: adjustment.idempotencyKey,
+      },
+    },
     result: showQuota(1_000, 750),
     errors: [501],
   },
-  {
-    route: "POST /v1/top-up",
-    id: "topUp",
-    permission: "admin",
+  topUp: {
     summary: "Give a client extra quota",
     description:
       "A top-up adds `amount` to the client's limit until its quota next resets. With `carryOver`, it adds credits, which last until they are spent. The rule must have a calendar window, such as `month`, or the algorithm `fixed-window`.",
-    body: json("TopUpRequest", { ...CUSTOMER, amount: 500, idempotencyKey: "payment-8113" }),
+    body: {
+      ...json("TopUpRequest", { ...CUSTOMER, amount: 500, idempotencyKey: "payment-8113" }),
+      fields: {
+        ...adjustment,
+        by,
+        amount: "The extra quota, at least 1. With `carryOver`, a negative amount takes credits back.",
+        carryOver:
+          "If true, the amount is added to the client's credits. Otherwise it expires when the client's quota next resets.",
+        expiresAt:
+          "With `carryOver`: when the credits expire, as Unix time in milliseconds or an ISO date. By default, they never expire.",
+      },
+    },
     result: showQuota(1_500, 500),
   },
-  {
-    route: "POST /v1/set-count",
-    id: "setCount",
-    permission: "admin",
+  setCount: {
     summary: "Set a client's counter",
     description:
       "Sets how much of its quota the client has used, for example when you migrate from another rate limiter. The call does not change the usage report, and does not trigger a quota warning.",
-    body: json("SetCountRequest", { ...CUSTOMER, count: 640, idempotencyKey: "migration" }),
+    body: {
+      ...json("SetCountRequest", { ...CUSTOMER, count: 640, idempotencyKey: "migration" }),
+      fields: { ...adjustment, count: "The quota that the client has used." },
+    },
     result: showQuota(1_000, 360),
   },
-  {
-    route: "POST /v1/refund",
-    id: "refund",
-    permission: "admin",
+  refund: {
     summary: "Refund a cost",
     description:
       "Subtracts `cost` from the client's counter, but not below 0. The usage report does not change.",
-    body: json("RefundRequest", { ...CUSTOMER, cost: 5, idempotencyKey: "job-52" }),
+    body: {
+      ...json("RefundRequest", { ...CUSTOMER, cost: 5, idempotencyKey: "job-52" }),
+      fields: {
+        ...adjustment,
+        cost: "The cost to give back. The default is 1.",
+        chargedAt:
+          "When the cost was charged, as Unix time in milliseconds or an ISO date. The refund then applies to the period of that charge. By default, it applies to the current period.",
+      },
+    },
     result: showQuota(1_000, 365),
   },
-];
+};
 
-const CLIENTS: readonly Operation[] = [
-  {
-    route: "POST /v1/inspect",
-    id: "inspect",
-    permission: "view",
+const CLIENTS: Descriptions = {
+  inspect: {
     summary: "Inspect a client",
     description:
       "Returns the client's global counter. If the client has a ban or an override, the response shows that too.",
     body: json("ClientRequest", CLIENT),
     result: showAccount(),
   },
-  {
-    route: "POST /v1/find",
-    id: "find",
-    permission: "view",
+  find: {
     summary: "Find a client under all rules",
     description: "Does the same as `POST /v1/inspect`, under every rule for which `key` is a valid key.",
     body: json("FindRequest", { key: CLIENT.key }),
@@ -231,20 +258,14 @@ const CLIENTS: readonly Operation[] = [
       }),
     ],
   },
-  {
-    route: "POST /v1/status",
-    id: "getStatus",
-    permission: "view",
+  getStatus: {
     summary: "Get the status of several clients",
     description:
       "Says what the next request of each client gets. It usually takes one call to a Durable Object for each client, whereas `POST /v1/inspect` takes ten.",
     body: json("StatusRequest", { clients: [CLIENT] }),
     result: [json("StatusResult", { statuses: [STATUS] })],
   },
-  {
-    route: "GET /v1/claims",
-    id: "listClaims",
-    permission: "view",
+  listClaims: {
     summary: "List busy and rejected clients",
     description:
       "Lists the clients that are over their limit, banned or claimed. A client is claimed when all data centers have been told to report its requests, which usually happens once it has used three quarters of its limit, or one quarter if the rule sets `threshold`. It also lists up to 256 clients per region that were rejected in the last minute, or in the last five minutes if they still have to wait.",
@@ -256,49 +277,44 @@ const CLIENTS: readonly Operation[] = [
     ],
     errors: [501],
   },
-  {
-    route: "POST /v1/block",
-    id: "block",
-    permission: "admin",
+  block: {
     summary: "Ban a client",
     description:
       "Rejects all of the client's requests under this rule until the ban ends. A longer ban stays unless you pass `replace`. If it stays, the response has `keptLongerBan`. The key may be a network such as `198.51.100.0/24`. Under the rule `*`, it bans an IP address or a network on the whole site. At most 11,000 networks and site-wide bans can be in force at a time, besides those from code.",
     body: json("BlockRequest", { ...CLIENT, seconds: 3_600, who: "Anna" }),
     result: showAccount({ blockedUntil: NOW + 3_600_000, bannedUntil: NOW + 3_600_000 }),
   },
-  {
-    route: "POST /v1/unban",
-    id: "unban",
-    permission: "admin",
+  unban: {
     summary: "Lift a client's ban",
     description:
       "Lifts a manual or automatic ban, and keeps the counter. A client that is over its limit is still rejected, but its earlier requests cannot earn another ban.",
     body: json("ClientRequest", CLIENT),
     result: showAccount({}, true),
   },
-  {
-    route: "POST /v1/unblock",
-    id: "unblock",
-    permission: "admin",
+  unblock: {
     summary: "Unblock a client",
     description: "Lifts any ban, and resets the counter. To keep the counter, use `POST /v1/unban`.",
     body: json("ClientRequest", CLIENT),
     result: showAccount({ count: 0 }, true),
   },
-  {
-    route: "POST /v1/reset",
-    id: "reset",
-    permission: "admin",
+  reset: {
     summary: "Reset a client's counter",
     description:
       "Sets the counter to 0, and lifts an automatic ban. The client keeps a manual ban, its override, its top-ups and its credits.",
-    body: json("ResetRequest", CLIENT),
+    body: {
+      ...json("ResetRequest", CLIENT),
+      fields: {
+        rule,
+        key,
+        by,
+        who,
+        anchor:
+          "A new anchor, which is the date from which the client's billing periods are counted. Pass an ISO date or Unix time in milliseconds. The new date applies immediately. If you omit it, the billing periods do not change.",
+      },
+    },
     result: showAccount({ count: 0 }, true),
   },
-  {
-    route: "POST /v1/override",
-    id: "override",
-    permission: "admin",
+  override: {
     summary: "Give a client its own limit",
     description:
       "Sets an override, which replaces the rule's limit for this client. To remove the override, pass `null` as `limit`.",
@@ -308,28 +324,43 @@ const CLIENTS: readonly Operation[] = [
     },
     result: showAccount({ limit: 100, override: { limit: 100, until: NOW + 3_600_000 } }),
   },
-  {
-    route: "POST /v1/together",
-    id: "changeClients",
-    permission: "admin",
+  changeClients: {
     summary: "Ban, unban or unblock several clients",
-    body: json("BulkRequest", {
-      what: "block",
-      rule: "login",
-      keys: [HASH],
-      common: { path: "POST /login" },
-      seconds: 3_600,
-    }),
+    body: {
+      ...json("BulkRequest", {
+        what: "block",
+        rule: "login",
+        keys: [HASH],
+        common: { path: "POST /login" },
+        seconds: 3_600,
+      }),
+      fields: {
+        rule,
+        who,
+        what: "`block` bans the clients. `unban` lifts their bans. `unblock` also resets their counters.",
+        keys: "The hashes of the clients' keys.",
+        common: "What the clients have in common, for the audit log.",
+        seconds: "How long the bans last. Required if `what` is `block`.",
+        replace:
+          "Replaces the current bans, even those that would last longer. Only allowed if `what` is `block`.",
+        reason:
+          "Why the clients are banned. A long reason is shortened to 200 characters. Only allowed if `what` is `block`.",
+      },
+    },
     result: [json("BulkResult", { reached: 1, failed: 0 })],
   },
-  {
-    route: "POST /v1/forget",
-    id: "forget",
-    permission: "admin",
+  forget: {
     summary: "Erase a person's data",
     description:
       "Erases what Onecount stores about one client, under one rule or under all. Without `rule`, the call fails and erases nothing if the key has credits under any rule. If `complete` is false in the response, some data may remain.",
-    body: json("ForgetRequest", { key: CLIENT.key }),
+    body: {
+      ...json("ForgetRequest", { key: CLIENT.key }),
+      fields: {
+        key: person,
+        rule: "Erases the client only under this rule, including its credits. The default is all rules.",
+        who,
+      },
+    },
     result: [
       json("ForgetResult", {
         found: { rules: ["login"], history: 2, usage: 0, accuracy: 0 },
@@ -339,7 +370,7 @@ const CLIENTS: readonly Operation[] = [
     ],
     errors: [501],
   },
-];
+};
 
 const LISTED_CLIENT = {
   rule: "login",
@@ -353,31 +384,22 @@ const LISTED_CLIENT = {
 };
 const ENTRY = { ...LISTED_CLIENT, until: "forever" };
 
-const LISTS: readonly Operation[] = [
-  {
-    route: "GET /v1/blocks",
-    id: "listBlocks",
-    permission: "view",
+const LISTS: Descriptions = {
+  listBlocks: {
     summary: "List manual bans",
     description:
       "Returns one page of the current bans that an operator or your code has set. Automatic bans, which a rule sets with `block_for`, are not listed.",
     query: QUERIES.list,
     result: [json("BlockPage", { blocks: [ENTRY], cursor: null })],
   },
-  {
-    route: "GET /v1/overrides",
-    id: "listOverrides",
-    permission: "view",
+  listOverrides: {
     summary: "List overrides",
     description:
       "Returns one page of the current overrides. An override is a limit for one client, which replaces the limit of the rule.",
     query: QUERIES.list,
     result: [json("OverridePage", { overrides: [{ ...ENTRY, limit: 100 }], cursor: null })],
   },
-  {
-    route: "GET /v1/credits",
-    id: "listCredits",
-    permission: "view",
+  listCredits: {
     summary: "List credits",
     description:
       "Returns one page of the clients that have or owe credits. A page has at most 50 entries, and can be empty although more pages follow.",
@@ -389,10 +411,7 @@ const LISTS: readonly Operation[] = [
       }),
     ],
   },
-  {
-    route: "POST /v1/import",
-    id: "importEntries",
-    permission: "admin",
+  importEntries: {
     summary: "Import bans and overrides",
     description:
       "Sets up to 100 bans, overrides and balances of credits in one call. You can send a response of `GET /v1/blocks`, `GET /v1/overrides` or `GET /v1/credits` unchanged. If one entry fails, the others are still imported, so check `failed` in the response. An import never shortens a ban. It moves the current balance of an inactive counter to the active one, and lists the balances that it skips or restores in `skipped` and `warnings`. It is safe to repeat.",
@@ -402,53 +421,50 @@ const LISTS: readonly Operation[] = [
     }),
     result: [json("ImportResult", { imported: 2, expired: 0, failed: [] })],
   },
-  {
-    route: "POST /v1/previous-hashes",
-    id: "listPreviousHashes",
-    permission: "view",
+  listPreviousHashes: {
     summary: "Hash keys with the earlier secrets",
     description:
       "Returns the hashes that keys had under `KEY_SECRET_PREVIOUS` and the other earlier secrets, so that you can fill in the keys of inactive entries.",
-    body: json("PreviousHashesRequest", { rule: "login", keys: ["203.0.113.9"] }),
+    body: {
+      ...json("PreviousHashesRequest", { rule: "login", keys: ["203.0.113.9"] }),
+      fields: {
+        rule: "The rule of the entries, or `*` for site-wide bans. A rule that no longer exists has no hashes.",
+        keys: "The clients' keys, such as IP addresses or user ids.",
+      },
+    },
     result: [
       json("PreviousHashesResult", {
         hashes: [{ key: "ip=203.0.113.9", hash: "5f1c0e7a9b3d4c26a8e1f07d2b6c9a43" }],
       }),
     ],
   },
-  {
-    route: "GET /v1/derived-secret",
-    id: "getDerivedSecret",
-    permission: "admin",
+  getDerivedSecret: {
     summary: "Get the derived secret",
     description:
       "Returns the secret that a Worker without `KEY_SECRET` derives from its Durable Object namespace. Save it with your exports. To import them into a new namespace, set `KEY_SECRET` to it there. Anyone who has the secret can find the key of a hash by trying candidates.",
     result: [json("DerivedSecret", { secret: null })],
   },
-  {
-    route: "POST /v1/prune",
-    id: "prune",
-    permission: "admin",
+  prune: {
     summary: "Delete inactive bans and overrides",
     description: `Deletes up to 50 inactive bans and 50 inactive overrides. ${INACTIVE_DEFINITION}`,
-    body: json("PruneRequest", { rule: "login" }),
+    body: {
+      ...json("PruneRequest", { rule: "login" }),
+      fields: {
+        rule: "The name that the rule had when the bans and overrides were set.",
+        who,
+      },
+    },
     result: [json("PruneResult", { removed: 12, complete: true })],
   },
-];
+};
 
-const RULES: readonly Operation[] = [
-  {
-    route: "GET /v1/rules",
-    id: "listRules",
-    permission: "view",
+const RULES: Descriptions = {
+  listRules: {
     summary: "List the rules",
     query: QUERIES.rules,
     result: [json("RulesResult", { rules: [RULE], changes: [] })],
   },
-  {
-    route: "POST /v1/rules/{rule}",
-    id: "changeRule",
-    permission: "admin",
+  changeRule: {
     summary: "Change a rule temporarily",
     description:
       "Changes a rule's limit, ban duration or mode for `seconds`, without a deployment. The change applies to all clients, and they keep their counters. It replaces any earlier temporary change of the rule.",
@@ -459,7 +475,7 @@ const RULES: readonly Operation[] = [
     result: [json("RuleChangeResult", { changes: [CHANGE], replaced: [] })],
     errors: [409],
   },
-];
+};
 
 const [from, to] = ["2026-12-01T00:00:00Z", "2026-12-23T17:00:00Z"];
 const usageResult = [
@@ -475,29 +491,20 @@ const usageResult = [
 ];
 const liveResult = [text("text/event-stream", `data: {"kind":"beat","at":${NOW}}\n\n`)];
 
-const MONITORING: readonly Operation[] = [
-  {
-    route: "GET /v1/usage",
-    id: "getUsage",
-    permission: "view",
+const MONITORING: Descriptions = {
+  getUsage: {
     summary: "Report usage",
     query: QUERIES.usage,
     result: usageResult,
     errors: [501],
   },
-  {
-    route: "POST /v1/usage",
-    id: "queryUsage",
-    permission: "view",
+  queryUsage: {
     summary: "Report usage, with the key in the body",
     body: json("UsageRequest", { ...REQUEST, by: "month" }),
     result: usageResult,
     errors: [501],
   },
-  {
-    route: "GET /v1/history",
-    id: "getHistory",
-    permission: "view",
+  getHistory: {
     summary: "Report past requests and rejections",
     query: QUERIES.history,
     result: [
@@ -507,10 +514,7 @@ const MONITORING: readonly Operation[] = [
     ],
     errors: [501],
   },
-  {
-    route: "GET /v1/live",
-    id: "streamEvents",
-    permission: "view",
+  streamEvents: {
     summary: "Stream events",
     description:
       "Streams the Server-Sent Events that the dashboard displays, for up to 10 minutes. The sample shows a keep-alive event.",
@@ -518,73 +522,50 @@ const MONITORING: readonly Operation[] = [
     result: liveResult,
     errors: [501],
   },
-  {
-    route: "POST /v1/live",
-    id: "streamClient",
-    permission: "view",
+  streamClient: {
     summary: "Stream events, and follow one client",
     body: json("LiveRequest", CLIENT),
     result: liveResult,
     errors: [501],
   },
-  {
-    route: "GET /metrics",
-    id: "getMetrics",
-    permission: "view",
+  getMetrics: {
     summary: "Scrape metrics",
     result: [text("application/openmetrics-text", 'onecount_hub_up{region="weur"} 1\n# EOF\n')],
     errors: [501],
   },
-  {
-    route: "GET /healthz",
-    id: "getHealth",
-    permission: "any",
+  getHealth: {
     summary: "Check the token and the configuration",
     result: [json("HealthResult", { ok: true, pop: "LHR", rules: 3 })],
   },
-  {
-    route: "GET /v1/openapi.json",
-    id: "getOpenApi",
-    permission: "any",
+  getOpenApi: {
     summary: "Get the OpenAPI document",
     result: [{ schema: { type: "object" } }],
   },
-];
+};
 
 /** Describes a route that has the client in its path. */
-function describePathRoute(
-  method: "GET" | "PUT" | "DELETE",
-  folder: string,
-  id: string,
-  body?: Operation["body"],
-): Operation {
-  const successor = id === "removeOverride" ? "override" : id;
-  return {
-    route: `${method} /v1/${folder}/{rule}/{key}`,
-    id: `${id}ByPath`,
-    permission: method === "GET" ? "view" : "admin",
-    summary: id === successor ? `The same as POST /v1/${id}` : "Remove an override",
-    description: `This route puts the key in the URL, and URLs end up in logs. Prefer \`POST /v1/${successor}\`.`,
-    query: QUERIES.hash,
-    ...(body && { body }),
-    result: [{ schema: "ClientResult" }],
-    deprecated: true,
-  };
-}
+const describePathRoute = (successor: string, body?: SharedBody): Description<SharedBody> => ({
+  summary: `The same as POST /v1/${successor}`,
+  description: `This route puts the key in the URL, and URLs end up in logs. Prefer \`POST /v1/${successor}\`.`,
+  query: QUERIES.hash,
+  ...(body && { body }),
+  result: [{ schema: "ClientResult" }],
+  deprecated: true,
+});
 
-const PATH_ROUTES: readonly Operation[] = [
-  describePathRoute("GET", "keys", "inspect"),
-  describePathRoute("DELETE", "keys", "reset"),
-  describePathRoute("PUT", "blocks", "block", json("BlockTerms", { seconds: 3_600 })),
-  describePathRoute("DELETE", "blocks", "unblock"),
-  describePathRoute("PUT", "overrides", "override", json("OverrideTerms", { limit: 100, seconds: 3_600 })),
-  describePathRoute("DELETE", "overrides", "removeOverride"),
-];
+const PATH_ROUTES: Descriptions = {
+  inspectByPath: describePathRoute("inspect"),
+  resetByPath: describePathRoute("reset"),
+  blockByPath: describePathRoute("block", json("BlockTerms", { seconds: 3_600 })),
+  unblockByPath: describePathRoute("unblock"),
+  overrideByPath: describePathRoute("override", json("OverrideTerms", { limit: 100, seconds: 3_600 })),
+  removeOverrideByPath: { ...describePathRoute("override"), summary: "Remove an override" },
+};
 
-/** The routes by tag. */
-export const OPERATIONS: Readonly<Record<string, readonly Operation[]>> = {
+/** The descriptions by tag, in the order of the document. */
+export const DESCRIPTIONS: Readonly<Record<string, Descriptions>> = {
   counting: COUNTING,
-  clients: [...CLIENTS, ...ADJUSTMENTS],
+  clients: { ...CLIENTS, ...ADJUSTMENTS },
   lists: LISTS,
   rules: RULES,
   monitoring: MONITORING,
