@@ -151,7 +151,7 @@ const COUNTING: Descriptions = {
   record: {
     summary: "Record usage",
     description:
-      "Adds an amount to the client's usage report, without counting it against the limit. Use it to bill the cost of a reservation, which the report does not include otherwise.",
+      "Adds an amount to the client's usage report, without counting it against the limit. Use it for work that no rule has counted. A settled reservation is in the report already.",
     body: {
       ...json("RecordRequest", { ...REQUEST, amount: 250 }),
       fields: {
