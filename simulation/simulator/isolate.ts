@@ -156,7 +156,7 @@ export class Isolate extends VirtualRuntime implements Caller, Subscriber, Queue
     return request;
   }
 
-  /** As `Pipeline` does in a new isolate. */
+  /** As the pipeline does in a new isolate. */
   #decideAfterFirstFrame(request: Request, set: RuleSet, keyAndCost: KeyAndCost, until: EpochMs): void {
     request.waited = true;
     this.waiting.add(request);
@@ -193,7 +193,7 @@ export class Isolate extends VirtualRuntime implements Caller, Subscriber, Queue
     });
   }
 
-  /** Decides a request, and lets it wait for its owner or in a queue, as `Pipeline` does. */
+  /** Decides a request, and lets it wait for its owner or in a queue, as the pipeline does. */
   #decide(
     request: Request,
     set: RuleSet,
