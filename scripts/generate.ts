@@ -9,7 +9,7 @@ const HELP = `Usage: npm run generate
 
 Writes the JSON Schema and the types of rules, the OpenAPI document, the code that follows from the operations, and the
 generated parts of docs/reference/ and the README. Run it after you change a rule field, an operation, the hover text of a
-public type, a command's help, or a measured bill in docs/concepts/cost.md.`;
+public type, the help of a command or a warning, or a measured bill in docs/concepts/cost.md.`;
 
 await runCli(async () => {
   parseOptions({}, HELP);

@@ -1,22 +1,19 @@
 /** Reports that Onecount writes to the binding ANALYTICS, which an application may have for its own data. */
-import { parseBoolean } from "../../../shared/rules/variables/variables.ts";
 import type { Binding } from "../../config/other-bindings.ts";
 import type { Scope } from "../../config/worker-config.ts";
 import { type CodeAnalysis, listApplicationModules } from "../../source/analysis.ts";
-import type { Warning } from "../warnings.ts";
+import type { Check } from "../check-types.ts";
+import type { Warning } from "../findings.ts";
+import { ANALYTICS_ADVICE } from "./analytics-binding.ts";
+import { PluginImports } from "./plugins.ts";
 
-export const ANALYTICS_ADVICE =
-  'If the binding belongs to your application, set the variable WRITE_ANALYTICS to "false"';
+type Code = "shared-dataset";
 
 const WRITES =
   "writes a data point to the binding ANALYTICS for each rejection, and for each client that comes close to its limit";
 
 /** Matches the name, except in a declaration of its type. */
 const USE = /\bANALYTICS\b(?!\??:\s*AnalyticsEngineDataset\b)/;
-
-/** True for ANALYTICS if WRITE_ANALYTICS leaves that name to the application. */
-export const isIgnoredBinding = (name: string, vars: Scope["vars"]): boolean =>
-  name === "ANALYTICS" && parseBoolean(vars.WRITE_ANALYTICS) === false;
 
 /** Lists the datasets for which the configuration does not say whether Onecount may write to them. */
 const listUndecidedDatasets = (scopes: readonly Scope[]): readonly Binding[] =>
@@ -25,10 +22,10 @@ const listUndecidedDatasets = (scopes: readonly Scope[]): readonly Binding[] =>
     .filter(({ name, kind }) => name === "ANALYTICS" && kind === "analytics_engine_datasets");
 
 /** Checks a Worker that has the metrics plug-in. The paths of the warnings are relative to the file. */
-export function checkAnalytics(
+function checkAnalytics(
   scopes: readonly Scope[],
   code: CodeAnalysis,
-): { readonly warnings: readonly Warning[]; readonly notes: readonly string[] } {
+): { readonly warnings: readonly Warning<Code>[]; readonly notes: readonly string[] } {
   const datasets = listUndecidedDatasets(scopes);
   if (datasets.length === 0) {
     return { warnings: [], notes: [] };
@@ -51,3 +48,13 @@ export const getAnalyticsNotes = (scopes: readonly Scope[]): readonly string[] =
     : [
         `With the plug-in metrics, api or dashboard, or with the entry "onecount", the limiter ${WRITES}. ${ANALYTICS_ADVICE}.`,
       ];
+
+export const analyticsCheck: Check<Code> = {
+  codes: {
+    "shared-dataset": {
+      topic: "setup",
+      help: "Set [`WRITE_ANALYTICS`](../operations/monitoring.md#store-rejections-in-analytics-engine).",
+    },
+  },
+  run: ({ checked, code }) => checkAnalytics(new PluginImports(code).mayHaveMetrics ? checked : [], code),
+};

@@ -116,14 +116,17 @@ export const isOnAllTraffic = (rule: Rule): boolean => {
 };
 
 /** Warns if a rule for specific paths matches requests that never reach the Worker. */
-export function findAssetWarnings(rule: Rule, served: ServedAssets | undefined): readonly Finding[] {
+export function findAssetWarnings(
+  rule: Rule,
+  served: ServedAssets | undefined,
+): readonly Finding<"answered-by-files">[] {
   if (served === undefined || coversAllPaths(rule)) {
     return [];
   }
   const { tool, assets, files } = served;
   const patterns = rule.match.paths.map((path) => ({ path, alternatives: expandPattern(path) }));
   const tests = patterns.flatMap(({ alternatives }) => alternatives.map(compilePathMatcher));
-  const warn = (text: string): readonly Finding[] => [
+  const warn = (text: string): readonly Finding<"answered-by-files">[] => [
     { kind: "answered-by-files", at: ["match", "path"], text },
   ];
   const matchingFiles = Array.from(files ?? []).filter(

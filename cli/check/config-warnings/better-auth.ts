@@ -4,9 +4,12 @@ import { MIN_BETTER_AUTH, OLD_BETTER_AUTH } from "../../../worker/adapters/bette
 import { findInstalledPackage, readManifest } from "../../config/manifest.ts";
 import { isAtLeast } from "../../config/wrangler-version.ts";
 import { type CodeAnalysis, getModules } from "../../source/analysis.ts";
-import type { Warning } from "../warnings.ts";
+import type { Check } from "../check-types.ts";
+import type { Warning } from "../findings.ts";
 
-export function findBetterAuthWarnings(code: CodeAnalysis): readonly Warning[] {
+type Code = "better-auth-version";
+
+function findBetterAuthWarnings(code: CodeAnalysis): readonly Warning<Code>[] {
   const caller = getModules(code).find((module) => /\bcreateBetterAuthStorage\b/.test(module.code));
   const installed = caller && findInstalledPackage(dirname(caller.path), "better-auth");
   const version = installed && readManifest(installed).version;
@@ -16,3 +19,10 @@ export function findBetterAuthWarnings(code: CodeAnalysis): readonly Warning[] {
   const text = `${OLD_BETTER_AUTH}, and ${version} is installed. Upgrade it. Otherwise its requests fail`;
   return [{ kind: "better-auth-version", rule: "", field: "", text, at: ["main"] }];
 }
+
+export const betterAuthCheck: Check<Code> = {
+  codes: {
+    "better-auth-version": { topic: "setup", help: "Upgrade Better Auth." },
+  },
+  run: ({ code }) => ({ warnings: findBetterAuthWarnings(code) }),
+};

@@ -2,20 +2,12 @@
 import { quote } from "../../../shared/quote.ts";
 import type { Scope } from "../../config/worker-config.ts";
 import type { CodeAnalysis } from "../../source/analysis.ts";
-import type { Warning } from "../warnings.ts";
+import type { Check } from "../check-types.ts";
+import type { Warning } from "../findings.ts";
 
-/**
- * The paths of the warnings are relative to the top level of the configuration. A setting that several
- * environments inherit is reported once.
- */
-export function findCacheWarnings(scopes: readonly Scope[], code: CodeAnalysis): readonly Warning[] {
-  const warnings = scopes.flatMap((scope) => findInScope(scope, code));
-  return [
-    ...new Map(warnings.map((warning) => [JSON.stringify([warning.at, warning.text]), warning])).values(),
-  ];
-}
+type Code = "cached";
 
-function findInScope({ cache }: Scope, { entrypoints }: CodeAnalysis): readonly Warning[] {
+function findInScope({ cache }: Scope, { entrypoints }: CodeAnalysis): readonly Warning<Code>[] {
   const { limited = [], internal = [] } = entrypoints ?? {};
   // Caching an entrypoint that the Worker itself calls after the limiter is the recommended setup.
   const declared = [...cache.entrypoints.keys()].filter((name) => !internal.includes(name));
@@ -32,3 +24,13 @@ function findInScope({ cache }: Scope, { entrypoints }: CodeAnalysis): readonly 
     return [{ kind: "cached", rule: "RULES", field: "", text, at: setting.at }];
   });
 }
+
+export const cacheCheck: Check<Code> = {
+  codes: {
+    cached: {
+      topic: "unlimited",
+      help: "Disable Workers Cache for this entrypoint, and cache in a second one that your handler calls through `ctx.exports`.",
+    },
+  },
+  run: ({ checked, code }) => ({ warnings: checked.flatMap((scope) => findInScope(scope, code)) }),
+};

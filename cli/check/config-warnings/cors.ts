@@ -2,15 +2,18 @@
 import { quote } from "../../../shared/quote.ts";
 import { parseCorsOrigins } from "../../../worker/engine/config/cors-policy.ts";
 import type { Scope } from "../../config/worker-config.ts";
-import type { Warning } from "../warnings.ts";
+import type { Check } from "../check-types.ts";
+import type { Warning } from "../findings.ts";
 import { VARS } from "./variables.ts";
+
+type Code = "ignored-origin";
 
 const NAME = "CORS_ORIGINS";
 /** A regular expression can be a valid URL, but no browser sends it as an origin. */
 const PATTERN_SYNTAX = /:\/\/.*[\\+(){}$]/;
 
 /** The paths of the warnings are relative to the top level of the configuration. */
-export const findCorsWarnings = (scopes: readonly Scope[]): readonly Warning[] =>
+const findCorsWarnings = (scopes: readonly Scope[]): readonly Warning<Code>[] =>
   scopes.flatMap(({ vars, at }) => {
     const { allowsAnyOrigin, origins, invalid: unparsed } = parseCorsOrigins(vars[NAME]);
     const patterns = [...origins].filter((origin) => PATTERN_SYNTAX.test(origin));
@@ -27,3 +30,13 @@ export const findCorsWarnings = (scopes: readonly Scope[]): readonly Warning[] =
       "https://app.example.com. If your own code needs these entries, move them to a variable with another name";
     return [{ kind: "ignored-origin", rule: VARS, field: NAME, text, at: [...at, VARS, NAME] }];
   });
+
+export const corsCheck: Check<Code> = {
+  codes: {
+    "ignored-origin": {
+      topic: "setup",
+      help: "List each origin in [`CORS_ORIGINS`](configuration.md#cors-headers) in full. If your own code needs the entry, move it to a variable with another name.",
+    },
+  },
+  run: ({ checked }) => ({ warnings: findCorsWarnings(checked) }),
+};

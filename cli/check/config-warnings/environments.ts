@@ -3,9 +3,10 @@ import { quote } from "../../../shared/quote.ts";
 import { isTable } from "../../../shared/rules/parsing/rule-schema.ts";
 import { isRuleTable } from "../../../shared/rules/parsing/rule-table.ts";
 import type { ConfigFile } from "../../config/config-file.ts";
+import type { Check } from "../check-types.ts";
 import type { ConfiguredRuleSet } from "../rule-sets.ts";
 
-export function getEnvironmentNotes(
+function getEnvironmentNotes(
   { config }: ConfigFile,
   ruleSets: readonly ConfiguredRuleSet[],
 ): readonly string[] {
@@ -30,3 +31,8 @@ export function getEnvironmentNotes(
     return `the environment ${quote(env)} lacks the top-level ${listed}. It inherits no variables, so repeat in its RULES each rule that should apply there`;
   });
 }
+
+export const environmentCheck: Check = {
+  codes: {},
+  run: ({ source, ruleSets }) => ({ notes: getEnvironmentNotes(source, ruleSets) }),
+};

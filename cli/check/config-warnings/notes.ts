@@ -9,14 +9,12 @@ import { adviseSecret, type Deployment, type Scopes } from "../../config/deploym
 import { FREE_PLAN } from "../../cost/prices.ts";
 import type { CodeAnalysis } from "../../source/analysis.ts";
 import { formatNumber } from "../../terminal/columns.ts";
+import type { Check } from "../check-types.ts";
 import { isOnAllTraffic } from "./assets.ts";
 import { callsItself } from "./unlimited.ts";
 import { isInSecretsStore } from "./variable-types.ts";
 
-export const getDeployNotes = (
-  { checked, withoutRules }: Scopes,
-  { forwards }: CodeAnalysis,
-): readonly string[] => [
+const getDeployNotes = ({ checked, withoutRules }: Scopes, { forwards }: CodeAnalysis): readonly string[] => [
   ...getPlainSecretNotes(checked, "KEY_SECRET"),
   ...new Set(
     checked.flatMap((scope) => [
@@ -47,7 +45,7 @@ const formatProxySecretNote = (scope: Deployment): string =>
  * These are notes rather than warnings. The destination may be set by a secret or a queue, or the user may
  * want only the header.
  */
-export function getWebhookNotes(rules: readonly Rule[], { checked }: Scopes): readonly string[] {
+function getWebhookNotes(rules: readonly Rule[], { checked }: Scopes): readonly string[] {
   const ruleWithWarnAt = rules.find(({ warnAt }) => warnAt !== undefined);
   const hooks = checked.filter((scope) => scope.vars.WARN_URL || isInSecretsStore(scope, "WARN_URL"));
   if (ruleWithWarnAt === undefined) {
@@ -89,7 +87,7 @@ function getPlainSecretNotes(scopes: readonly Deployment[], name: string): reado
  * The bill benchmark measures that this uses about all of the Free plan's Durable Object requests
  * and row writes.
  */
-export function getFreePlanNotes(rules: readonly Rule[]): readonly string[] {
+function getFreePlanNotes(rules: readonly Rule[]): readonly string[] {
   const costlyRule = rules.find(
     (rule) => rule.threshold === 1 && rule.limit > 0 && rule.isCandidate !== true && isOnAllTraffic(rule),
   );
@@ -100,3 +98,18 @@ export function getFreePlanNotes(rules: readonly Rule[]): readonly string[] {
     `the rule ${quote(costlyRule.name)} is exact on all traffic. At ${formatNumber(FREE_PLAN.requests)} requests a day, it can use up the Free plan's Durable Object requests and row writes. A rule that is not exact usually needs less`,
   ];
 }
+
+export const deployCheck: Check = {
+  codes: {},
+  run: ({ scopes, code }) => ({ notes: scopes === undefined ? [] : getDeployNotes(scopes, code) }),
+};
+
+export const webhookCheck: Check = {
+  codes: {},
+  run: ({ scopes, rules }) => ({ notes: scopes === undefined ? [] : getWebhookNotes(rules, scopes) }),
+};
+
+export const freePlanCheck: Check = {
+  codes: {},
+  run: ({ rules }) => ({ notes: getFreePlanNotes(rules) }),
+};

@@ -9,22 +9,21 @@ import { quotePath } from "../../config/tool.ts";
 import { readScopes, type Scope } from "../../config/worker-config.ts";
 import { findGeneratedConfig, findIgnoredConfigs, isCfConfig } from "../../config/wrangler-files.ts";
 import { findDeployDoubts } from "../../project/deployed-config.ts";
-import type { WarningCode } from "../../project/warning-codes.ts";
+import type { SharedCode } from "../../project/warning-codes.ts";
 import { tryReadConfigFile } from "../../project/workers.ts";
 import { type CodeAnalysis, findBundledRules } from "../../source/analysis.ts";
-import type { CheckReport } from "../check.ts";
-
-type WarningsAndNotes = Pick<CheckReport, "warnings" | "notes">;
+import type { Check, Findings } from "../check-types.ts";
+import type { Located, Warning } from "../findings.ts";
 
 /**
  * @param file a Worker's Wrangler configuration
  * @param client the application's configuration, if the Worker is its limiter. The application's build does not include that.
  */
-export function checkOtherConfigs(file: string, code?: CodeAnalysis, client?: string): WarningsAndNotes {
+function checkOtherConfigs(file: string, code: CodeAnalysis, client?: string): Findings {
   const { read, unread } = findIgnoredConfigs(file);
   const ignoredWithRules = unread.filter(hasRules);
   const others = unread.filter((other) => !ignoredWithRules.includes(other));
-  const warn = (kind: WarningCode, subject: string, text: string): WarningsAndNotes["warnings"][number] => ({
+  const warn = (kind: SharedCode, subject: string, text: string): Located<Warning> => ({
     kind,
     rule: "RULES",
     field: "",
@@ -35,7 +34,7 @@ export function checkOtherConfigs(file: string, code?: CodeAnalysis, client?: st
   const hasUppercaseExtension = /\.(toml|jsonc?)$/i.test(file) && !/\.(toml|jsonc?)$/.test(file);
   const built = client !== undefined || isCfConfig(file) ? undefined : findGeneratedConfig(dirname(file));
   const doubts = findDeployDoubts(client ?? file);
-  const hasRulesInCode = code !== undefined && findBundledRules(code) !== undefined;
+  const hasRulesInCode = findBundledRules(code) !== undefined;
   const siblings = listSiblingConfigs(file).filter((other) => !hasLimiter(other, hasRulesInCode));
   const isDeployable = (other: string): boolean =>
     !NOT_DEPLOYED.test(basename(other)) && hasSameMain(file, other);
@@ -102,3 +101,11 @@ const hasLimiter = (file: string, hasRulesInCode: boolean): boolean =>
       (hasRulesInCode || vars.RULES !== undefined) &&
       (declared.classes.has("KeyOwner") || objects.some(({ name }) => name === "KEY_OWNER")),
   );
+
+export const otherConfigCheck: Check = {
+  codes: {},
+  run: ({ source, code, scopes, project }) =>
+    project === undefined || scopes === undefined
+      ? {}
+      : checkOtherConfigs(source.file, code, project.isService ? project.site.file : undefined),
+};

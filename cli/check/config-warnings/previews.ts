@@ -1,9 +1,11 @@
 /** Checks Previews whose Durable Objects are in another Worker. Cloudflare isolates only a Worker's own objects. */
 import { quote } from "../../../shared/quote.ts";
-import type { Scope } from "../../config/worker-config.ts";
-import type { WarningCode } from "../../project/warning-codes.ts";
+import { readScopes, type Scope } from "../../config/worker-config.ts";
 import { getObjectsWorker } from "../../project/workers.ts";
-import type { Warning } from "../warnings.ts";
+import type { Check } from "../check-types.ts";
+import type { Warning } from "../findings.ts";
+
+type Code = "shared-objects";
 
 const ADVICE = "Bind their KEY_OWNER to a Worker that only previews use";
 
@@ -11,12 +13,12 @@ const ADVICE = "Bind their KEY_OWNER to a Worker that only previews use";
  * @param selected the scopes to check
  * @param all every scope of the configuration
  */
-export function findPreviewWarnings(selected: readonly Scope[], all: readonly Scope[]): readonly Warning[] {
+function findPreviewWarnings(selected: readonly Scope[], all: readonly Scope[]): readonly Warning<Code>[] {
   const deployed = all.filter(({ isPreview }) => !isPreview);
   return selected
     .filter(({ isPreview }) => isPreview)
     .flatMap((preview) => {
-      const warn = (kind: WarningCode, problem: string): readonly Warning[] => [
+      const warn = (kind: Warning<Code>["kind"], problem: string): readonly Warning<Code>[] => [
         { kind, rule: "KEY_OWNER", field: "", text: `${problem}. ${ADVICE}`, at: preview.at },
       ];
       const worker = getObjectsWorker(preview);
@@ -33,3 +35,13 @@ export function findPreviewWarnings(selected: readonly Scope[], all: readonly Sc
         : [];
     });
 }
+
+export const previewCheck: Check<Code> = {
+  codes: {
+    "shared-objects": {
+      topic: "setup",
+      help: "Bind the previews' `KEY_OWNER` to [a Worker that only previews use](../operations/deployments.md#previews-with-a-separate-worker).",
+    },
+  },
+  run: ({ source, checked }) => ({ warnings: findPreviewWarnings(checked, readScopes(source.config)) }),
+};

@@ -1,17 +1,18 @@
 /** Warns if `TRUSTED_PROXIES` trusts every IP address, or is misspelled and therefore has no effect. */
 import { parseTrustedProxies } from "../../../shared/request/proxies.ts";
 import type { Scope } from "../../config/worker-config.ts";
-import type { WarningCode } from "../../project/warning-codes.ts";
-import type { Warning } from "../warnings.ts";
+import type { SharedCode } from "../../project/warning-codes.ts";
+import type { Check } from "../check-types.ts";
+import type { Warning } from "../findings.ts";
 import { VARS } from "./variables.ts";
 
 const NAME = "TRUSTED_PROXIES";
 /** Also matches the names that Express and Fastify use. */
 const SIMILAR_NAME = /^trust(?:ed)?_?prox(?:y|ys|ies)$/i;
 
-export const findProxyWarnings = (scopes: readonly Scope[]): readonly Warning[] =>
+const findProxyWarnings = (scopes: readonly Scope[]): readonly Warning[] =>
   scopes.flatMap(({ vars, at }) => {
-    const warn = (kind: WarningCode, field: string, text: string): readonly Warning[] => [
+    const warn = (kind: SharedCode, field: string, text: string): readonly Warning[] => [
       { kind, rule: VARS, field, text, at: [...at, VARS, field] },
     ];
     const value = vars[NAME];
@@ -28,3 +29,8 @@ export const findProxyWarnings = (scopes: readonly Scope[]): readonly Warning[] 
     const text = `${matchAll} trusts every client, so a client gets a new counter for each IP address that it forges. List the proxy's IP ranges, or a secret that it sends`;
     return warn("key-chosen", NAME, text);
   });
+
+export const proxyCheck: Check = {
+  codes: {},
+  run: ({ checked }) => ({ warnings: findProxyWarnings(checked) }),
+};

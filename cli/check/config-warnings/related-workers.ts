@@ -8,7 +8,8 @@ import { readScopes, type Scope } from "../../config/worker-config.ts";
 import { BUILD_NAME_VARIABLE, formatGuardCommand, isWorkerName } from "../../config/workers-builds.ts";
 import { findObjectsConfig, getObjectsWorker, getOrigin, readNeighbors } from "../../project/workers.ts";
 import { findAuxiliaryBuild } from "../../source/vite-plugin.ts";
-import type { Warning } from "../warnings.ts";
+import type { Check, Findings } from "../check-types.ts";
+import type { Warning } from "../findings.ts";
 
 /** Whether a Wrangler configuration in a subfolder of the application lacks the guard for Workers Builds. */
 export const isUnguarded = (site: ConfigFile, { file, format, config }: ConfigFile): boolean =>
@@ -18,7 +19,7 @@ export const isUnguarded = (site: ConfigFile, { file, format, config }: ConfigFi
   !String(Object(config.build).command).includes(BUILD_NAME_VARIABLE);
 
 /** @param limiter the Worker that has the application's rules, which may be the application itself */
-export function getUnguardedNotes(site: ConfigFile, limiter: ConfigFile): readonly string[] {
+function getUnguardedNotes(site: ConfigFile, limiter: ConfigFile): readonly string[] {
   const objects = findObjectsConfig(limiter);
   const workers = [limiter, ...(objects === undefined ? [] : [readConfigFile(objects)])];
   const viteNotes = workers.flatMap(({ file }) => {
@@ -38,13 +39,8 @@ export function getUnguardedNotes(site: ConfigFile, limiter: ConfigFile): readon
   return [...configNotes, ...viteNotes];
 }
 
-export interface RelatedFindings {
-  readonly warnings: readonly Warning[];
-  readonly notes: readonly string[];
-}
-
 /** The paths of the warnings are relative to the top level of the configuration. */
-export function checkRelatedWorkers(source: ConfigFile, scopes: readonly Scope[]): RelatedFindings {
+function checkRelatedWorkers(source: ConfigFile, scopes: readonly Scope[]): Findings {
   const linked = scopes.filter((scope) => (getOrigin(scope) ?? getObjectsWorker(scope)) !== undefined);
   const neighbors = linked.length === 0 ? [] : readNeighbors(source.file);
   const warnings: Warning[] = [];
@@ -96,3 +92,15 @@ export function checkRelatedWorkers(source: ConfigFile, scopes: readonly Scope[]
   }
   return { warnings, notes };
 }
+
+export const relatedWorkerCheck: Check = {
+  codes: {},
+  run: ({ source, checked }) => checkRelatedWorkers(source, checked),
+};
+
+export const buildGuardCheck: Check = {
+  codes: {},
+  run: ({ source, project }) => ({
+    notes: project === undefined ? [] : getUnguardedNotes(project.site, source),
+  }),
+};

@@ -12,11 +12,17 @@ import { analyzeCode, type CodeAnalysis, getModules } from "../../source/analysi
 import { type BindingCall, findBindingCalls } from "../../source/binding-calls.ts";
 import { hasExport } from "../../source/exports.ts";
 import { ModuleGraph } from "../../source/module-graph.ts";
-import type { CheckReport } from "../check.ts";
+import type { Check } from "../check-types.ts";
+import type { CheckContext, CheckedRule, Project } from "../context.ts";
+import type { Located, Warning } from "../findings.ts";
 import { findRpcWarnings } from "./unlimited.ts";
 
-type Warnings = CheckReport["warnings"];
-type Findings = Pick<CheckReport, "warnings" | "notes">;
+type Warnings = readonly Located<Warning>[];
+
+interface Findings {
+  readonly warnings: Warnings;
+  readonly notes: readonly string[];
+}
 
 export function exportsEntrypoint(code: CodeAnalysis): boolean {
   const [main] = getModules(code);
@@ -44,19 +50,9 @@ export const losesErrorCodes = ({ compatibilityDate: date, compatibilityFlags: f
   flags.includes("legacy_error_serialization") ||
   (typeof date === "string" && date < ERROR_CODES_SINCE && !flags.includes("enhanced_error_serialization"));
 
-export interface CheckedLimiter {
-  readonly source: ConfigFile;
-  readonly code: CodeAnalysis;
-  readonly report: CheckReport;
-  /** The main module of the application whose calls the report covers. */
-  readonly clientMain: unknown;
-}
-
-/** @param env the only environment to check */
-export function checkService(
-  site: ConfigFile,
-  { source, code, report, clientMain }: CheckedLimiter,
-  env: string | undefined,
+function checkService(
+  { source, code, env, ok, rules: allRules }: CheckContext,
+  { site, clientMain }: Project,
 ): Findings {
   const scopes = readScopes(site.config);
   const [binding = ""] = scopes.flatMap(({ limiterService }) => limiterService?.binding ?? []);
@@ -70,7 +66,7 @@ export function checkService(
   );
   const callers = modules.filter(({ text }) => text.includes(binding));
   const hasClient = modules.some((module) => USES_CLIENT.test(module.code));
-  const knowsAllRules = report.ok && code.sourceRules?.unreadable.length === 0;
+  const knowsAllRules = ok && code.sourceRules?.unreadable.length === 0;
   const calls = callers.flatMap((module) => findBindingCalls(graph, module, binding));
   const notes = [...getDevScriptNotes(site, source)];
   const readsErrorCodes = callers.some(({ text }) => ERROR_CODE.test(text));
@@ -95,7 +91,7 @@ export function checkService(
     if (target === undefined) {
       return warn(site.file, `${source.file} does not deploy ${quote(service)}, which ${subject} binds`);
     }
-    const rules = report.rules.filter((rule) => rule.env === target.env && rule.previews !== true);
+    const rules = allRules.filter((rule) => rule.env === target.env && rule.previews !== true);
     const isKnown = ({ rule }: BindingCall): boolean =>
       rules.some((each) => getConfiguredName(each) === rule);
     const findings = calls
@@ -150,7 +146,7 @@ export function checkService(
 function checkCall(
   { rule: name, location, shape }: BindingCall,
   service: string,
-  rules: CheckReport["rules"],
+  rules: readonly CheckedRule[],
   hasClient: boolean,
 ): Findings {
   const subject = { rule: name, field: "", ...location };
@@ -205,3 +201,18 @@ export function adviseOnUnusedBinding({ config }: ConfigFile): string | undefine
   }
   return `\nThis Worker binds the limiter of ${quote(bound.service)}. To use it, call connectLimiter from "onecount/service" instead of\ncreateLimiter, and remove the export of KeyOwner.`;
 }
+
+export const serviceCheck: Check = {
+  codes: {},
+  run: (context) => (context.project?.isService ? checkService(context, context.project) : {}),
+};
+
+export const serviceClientCheck: Check = {
+  codes: {},
+  run: ({ project, client }) => ({
+    notes:
+      project?.isService && client === undefined
+        ? [`to get the middleware in your application, ${CLIENT_ADVICE}`]
+        : [],
+  }),
+};

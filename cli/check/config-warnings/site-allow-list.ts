@@ -2,12 +2,14 @@
 import { quote } from "../../../shared/quote.ts";
 import { getIpRanges } from "../../../shared/rules/lists/ip-ranges.ts";
 import { parseSiteAllowList } from "../../../shared/rules/lists/site-allow-list.ts";
-import type { RuleProblem } from "../../../shared/rules/parsing/rule-problem.ts";
 import { getConfiguredName, type Rule } from "../../../shared/rules/rule.ts";
 import type { Scope } from "../../config/worker-config.ts";
-import type { WarningCode } from "../../project/warning-codes.ts";
-import type { CodeLocation, SourceLimiter } from "../../source/types.ts";
-import type { Warning } from "../warnings.ts";
+import type { SharedCode } from "../../project/warning-codes.ts";
+import type { SourceLimiter } from "../../source/types.ts";
+import { ALLOW_OPTION } from "../allow-option.ts";
+import type { Check } from "../check-types.ts";
+import { listRules, selectRuleSets } from "../context.ts";
+import type { Warning } from "../findings.ts";
 import { VARS } from "./variables.ts";
 
 const NAME = "ONECOUNT_ALLOW";
@@ -22,10 +24,7 @@ export const readSiteAllowList = (
   );
 
 /** Finds the entries that are valid, but probably a mistake. */
-function findMistakes(
-  value: unknown,
-  rules: readonly Rule[],
-): readonly { kind: WarningCode; text: string }[] {
+function findMistakes(value: unknown, rules: readonly Rule[]): readonly { kind: SharedCode; text: string }[] {
   const { entries } = parseSiteAllowList(value);
   const tooWide = entries
     .filter((entry) => entry.endsWith("/0"))
@@ -51,7 +50,7 @@ function findMistakes(
 }
 
 /** The paths of the warnings are relative to the top level of the configuration. */
-export const findAllowVariableWarnings = ({ vars, at }: Scope, rules: readonly Rule[]): readonly Warning[] =>
+const findAllowVariableWarnings = ({ vars, at }: Scope, rules: readonly Rule[]): readonly Warning[] =>
   findMistakes(vars[NAME], rules).map((mistake) => ({
     ...mistake,
     rule: VARS,
@@ -59,27 +58,26 @@ export const findAllowVariableWarnings = ({ vars, at }: Scope, rules: readonly R
     at: [...at, VARS, NAME],
   }));
 
-type InCode<Finding> = Omit<Finding, "at"> & CodeLocation;
-
-export function checkAllowOptions(
-  limiters: readonly SourceLimiter[],
-  rules: readonly Rule[],
-): { readonly problems: readonly InCode<RuleProblem>[]; readonly warnings: readonly InCode<Warning>[] } {
-  const options = limiters.flatMap(({ allow }) => allow ?? []);
-  // Like a variable, the option belongs to no rule.
-  const subject = { rule: VARS, field: "allow" };
-
-  return {
-    problems: options.flatMap(({ value, location }) =>
-      parseSiteAllowList(value).problems.map(({ found, allowed }) => ({
-        ...subject,
-        found,
-        allowed,
-        ...location,
-      })),
+export const allowVariableCheck: Check = {
+  codes: {},
+  run: ({ checked, ruleSets }) => ({
+    warnings: checked.flatMap((scope) =>
+      findAllowVariableWarnings(scope, listRules(selectRuleSets(ruleSets, scope))),
     ),
-    warnings: options.flatMap(({ value, location }) =>
-      findMistakes(value, rules).map((mistake) => ({ ...mistake, ...subject, ...location })),
-    ),
-  };
-}
+  }),
+};
+
+export const allowOptionCheck: Check = {
+  codes: {},
+  run: ({ code, ruleSets }) => ({
+    warnings: (code.sourceRules?.limiters ?? [])
+      .flatMap(({ allow }) => allow ?? [])
+      .flatMap(({ value, location }) =>
+        findMistakes(value, listRules(ruleSets)).map((mistake) => ({
+          ...mistake,
+          ...ALLOW_OPTION,
+          ...location,
+        })),
+      ),
+  }),
+};

@@ -1,10 +1,13 @@
 /** Warns if `limits.subrequests` is too low for the calls that a request makes for other clients. */
 import { BACKGROUND_CALLS_MAX, SUBREQUESTS_MIN } from "../../../worker/engine/hub/call-limits.ts";
 import type { Scope } from "../../config/worker-config.ts";
-import type { Warning } from "../warnings.ts";
+import type { Check } from "../check-types.ts";
+import type { Warning } from "../findings.ts";
+
+type Code = "subrequest-limit";
 
 /** The paths of the warnings are relative to the top level of the configuration. */
-export const findSubrequestWarnings = (scopes: readonly Scope[]): readonly Warning[] =>
+const findSubrequestWarnings = (scopes: readonly Scope[]): readonly Warning<Code>[] =>
   scopes.flatMap(({ subrequests: { value, at } }) => {
     if (typeof value !== "number" || value >= SUBREQUESTS_MIN) {
       return [];
@@ -15,3 +18,13 @@ export const findSubrequestWarnings = (scopes: readonly Scope[]): readonly Warni
       `Set it to at least ${SUBREQUESTS_MIN}`;
     return [{ kind: "subrequest-limit", rule: "", field: "", text, at }];
   });
+
+export const subrequestCheck: Check<Code> = {
+  codes: {
+    "subrequest-limit": {
+      topic: "setup",
+      help: "Set [`limits.subrequests`](../operations/cloudflare.md#limits-on-calls) to at least 1,000, or remove it.",
+    },
+  },
+  run: ({ checked }) => ({ warnings: findSubrequestWarnings(checked) }),
+};

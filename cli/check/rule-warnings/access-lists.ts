@@ -2,9 +2,12 @@
 import { type IpRange, parseIpRange } from "../../../shared/rules/lists/ip-ranges.ts";
 import { parseHeaderEntry } from "../../../shared/rules/parsing/rule-schema.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
+import type { RuleCheck } from "../check-types.ts";
 import type { Finding } from "./finding.ts";
 
-export function findAccessListWarnings({ allow, deny, action, mode }: Rule): readonly Finding[] {
+type Code = "tag-deny";
+
+function findAccessListWarnings({ allow, deny, action, mode }: Rule): readonly Finding<Code>[] {
   if (deny.length > 0 && action.kind === "tag" && mode === "enforce") {
     const text =
       'has no effect, because a rule with action.kind = "tag" rejects no requests; move the list to a rule that does';
@@ -76,3 +79,10 @@ function compare(a: readonly number[], b: readonly number[]): number {
   const position = a.findIndex((word, index) => word !== b[index]);
   return position < 0 ? 0 : (a[position] ?? 0) - (b[position] ?? 0);
 }
+
+export const accessListCheck: RuleCheck<Code> = {
+  codes: {
+    "tag-deny": { topic: "settings", help: "Move the `deny` list to a rule that rejects requests." },
+  },
+  run: ({ rule }) => findAccessListWarnings(rule),
+};

@@ -1,9 +1,9 @@
 import type { ProblemPath } from "../../../shared/rules/parsing/rule-problem.ts";
-import type { WarningCode } from "../../project/warning-codes.ts";
+import type { SharedCode } from "../../project/warning-codes.ts";
 
 /** A finding about one rule, before the rule's name is added. */
-export interface Finding {
-  readonly kind: WarningCode;
+export interface Finding<Code extends string = never> {
+  readonly kind: Code | SharedCode;
   readonly at: ProblemPath;
   readonly text: string;
 }

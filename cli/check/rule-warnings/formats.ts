@@ -6,6 +6,8 @@ import { quote } from "../../../shared/quote.ts";
 import { compilePathMatcher } from "../../../shared/rules/matching/path-matcher.ts";
 import { expandPattern, isLiteral } from "../../../shared/rules/matching/path-pattern.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
+import { DEMO_PATH } from "../../config/rule-forms.ts";
+import type { Check } from "../check-types.ts";
 
 /** Appends an optional format suffix to the path pattern. */
 const addFormatSuffix = (path: string): string => `${path.replace(/\/+$/, "")}{.:format}?`;
@@ -44,3 +46,10 @@ export function buildFormatSuffixNotes(rules: readonly Rule[]): readonly string[
     `format suffixes such as .json, which some origins serve as the same page, are not covered by the rule ${quote(name)} on ${quote(path)}${others}; use ${quote(addFormatSuffix(path))} to cover them, unless your router matches only the exact path`,
   ];
 }
+
+export const formatSuffixCheck: Check = {
+  codes: {},
+  run: ({ rules }) => ({
+    notes: buildFormatSuffixNotes(rules.filter(({ match }) => !match.paths[0]?.endsWith(DEMO_PATH))),
+  }),
+};

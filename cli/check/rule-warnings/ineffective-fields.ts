@@ -3,10 +3,11 @@ import { ALGORITHMS } from "../../../shared/algorithms/table.ts";
 import { findPartTraits } from "../../../shared/request/key-part-kinds.ts";
 import { isTable } from "../../../shared/rules/parsing/rule-schema.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
+import type { RuleCheck } from "../check-types.ts";
 import type { Finding } from "./finding.ts";
 
 /** @param raw the rule as configured, because the parsed rule omits fields that have no effect */
-export function findIneffectiveFields(rule: Rule, raw: unknown): readonly Finding[] {
+function findIneffectiveFields(rule: Rule, raw: unknown): readonly Finding[] {
   if (!isTable(raw)) {
     return [];
   }
@@ -50,3 +51,8 @@ export function findIneffectiveFields(rule: Rule, raw: unknown): readonly Findin
   }
   return findings;
 }
+
+export const ineffectiveFieldCheck: RuleCheck = {
+  codes: {},
+  run: ({ rule, raw }) => findIneffectiveFields(rule, raw),
+};

@@ -9,6 +9,7 @@ import { listExceptions } from "../../../shared/rules/matching/exceptions.ts";
 import type { ProblemPath } from "../../../shared/rules/parsing/rule-problem.ts";
 import { parseHeaderEntry } from "../../../shared/rules/parsing/rule-schema.ts";
 import type { Conditions, Rule } from "../../../shared/rules/rule.ts";
+import type { RuleCheck } from "../check-types.ts";
 import { isCountry, suggestCountry } from "./countries.ts";
 import type { Finding } from "./finding.ts";
 import { coversConditions } from "./overlaps.ts";
@@ -204,3 +205,8 @@ const checkAccessList = (list: readonly string[], field: string): readonly Findi
       ? []
       : [...checkLiteralAsterisk(entry, at, "List each value"), ...checkWhitespace(header.value, at)];
   });
+
+export const neverMatchesCheck: RuleCheck = {
+  codes: {},
+  run: ({ rule, entry }) => findNeverMatchesWarnings(rule, entry.rules),
+};

@@ -3,17 +3,19 @@ import { ALGORITHMS } from "../../../shared/algorithms/table.ts";
 import { isTable } from "../../../shared/rules/parsing/rule-schema.ts";
 import { isEnforced, type Rule } from "../../../shared/rules/rule.ts";
 import { formatDuration } from "../../../shared/time.ts";
-import type { WarningCode } from "../../project/warning-codes.ts";
+import type { RuleCheck } from "../check-types.ts";
 import type { Finding } from "./finding.ts";
 
+type Code = "block-shrinks" | "warns-late" | "wait-overtaken" | "wait-too-short";
+
 /** @param raw the rule as configured */
-export const findOverLimitWarnings = (rule: Rule, raw: unknown): readonly Finding[] => [
+export const findOverLimitWarnings = (rule: Rule, raw: unknown): readonly Finding<Code>[] => [
   ...findBanWarnings(rule),
   ...findWarnAtWarnings(rule),
   ...findWaitWarnings(rule, raw),
 ];
 
-function findBanWarnings({ blockFor, blockAgain = [] }: Rule): readonly Finding[] {
+function findBanWarnings({ blockFor, blockAgain = [] }: Rule): readonly Finding<Code>[] {
   const lengths = [blockFor ?? 0, ...blockAgain];
   return blockAgain.flatMap((length, previousIndex) => {
     if (length >= (lengths[previousIndex] ?? 0)) {
@@ -25,7 +27,7 @@ function findBanWarnings({ blockFor, blockAgain = [] }: Rule): readonly Finding[
 }
 
 /** An owner first learns of a client at the threshold, so it cannot warn earlier. */
-function findWarnAtWarnings({ warnAt, limit, threshold }: Rule): readonly Finding[] {
+function findWarnAtWarnings({ warnAt, limit, threshold }: Rule): readonly Finding<Code>[] {
   if (warnAt === undefined || limit === 0 || (threshold - 1) / limit < warnAt) {
     return [];
   }
@@ -33,9 +35,9 @@ function findWarnAtWarnings({ warnAt, limit, threshold }: Rule): readonly Findin
   return [{ kind: "warns-late", at: ["warn_at"], text }];
 }
 
-function findWaitWarnings(rule: Rule, raw: unknown): readonly Finding[] {
+function findWaitWarnings(rule: Rule, raw: unknown): readonly Finding<Code>[] {
   const { waitMax, window, threshold, lease, algorithm } = rule;
-  const warn = (kind: WarningCode, field: string, text: string): readonly Finding[] => [
+  const warn = (kind: Finding<Code>["kind"], field: string, text: string): readonly Finding<Code>[] => [
     { kind, at: [field], text },
   ];
   if (waitMax === undefined) {
@@ -63,3 +65,19 @@ function findWaitWarnings(rule: Rule, raw: unknown): readonly Finding[] {
   const text = `after a burst no quota is available for ${formatDuration(window)}, but requests wait at most ${formatDuration(waitMax)}, so most get a 429. Shorten the window, or set algorithm to "token-bucket"`;
   return warn("wait-too-short", "over", text);
 }
+
+export const overLimitCheck: RuleCheck<Code> = {
+  codes: {
+    "block-shrinks": { topic: "settings", help: "List the shortest ban first in `block_for`." },
+    "warns-late": {
+      topic: "settings",
+      help: "Lower `threshold`, or raise [`warn_at`](rules.md#quota-warnings).",
+    },
+    "wait-overtaken": {
+      topic: "settings",
+      help: "Remove `threshold` and `lease` from the rule that [queues requests](rules.md#queueing-instead-of-rejecting).",
+    },
+    "wait-too-short": { topic: "settings", help: "Shorten the window, or use a token bucket." },
+  },
+  run: ({ rule, raw }) => findOverLimitWarnings(rule, raw),
+};

@@ -1,8 +1,7 @@
 /** Warns about rules that match only requests which the Worker's routes never send to it. */
 
 import type { Scope } from "../../config/worker-config.ts";
-import type { Warning } from "../warnings.ts";
-import type { RuleWithPlans } from "./rule-groups.ts";
+import type { RuleCheck } from "../check-types.ts";
 
 /** Routes restrict a Worker only if it has some, and has no workers.dev URL. */
 const isRestricted = ({ routes, hasWorkersDev }: Scope): boolean => routes.length > 0 && !hasWorkersDev;
@@ -41,25 +40,23 @@ function mayShareHosts(routeHost: string, ruleHost: string): boolean {
   );
 }
 
-/** The paths of the warnings start with the rule's index. */
-export function findRouteWarnings(
-  rules: readonly RuleWithPlans[],
-  scope: Scope | undefined,
-): readonly Warning[] {
-  if (scope === undefined || !isRestricted(scope)) {
-    return [];
-  }
-  const routes = scope.routes.map(splitRoute);
-  return rules.flatMap(({ name, at, rules: [{ match }] }) => {
-    const isReached = routes.some(
-      ({ host, path }) =>
-        match.paths.some((other) => mayShareRequests(path, other)) &&
-        (match.hosts?.some((other) => mayShareHosts(host, other)) ?? true),
-    );
-    if (isReached || match.paths.length === 0) {
+export const routeCheck: RuleCheck<"not-routed"> = {
+  codes: {
+    "not-routed": { topic: "unlimited", help: "Add a route for the rule's requests, or correct the rule." },
+  },
+  run({ rule: { match }, receiver }) {
+    if (receiver === undefined || !isRestricted(receiver) || match.paths.length === 0) {
       return [];
     }
-    const text = `none of the Worker's routes (${scope.routes.join(", ")}) matches these requests, so only calls through a service binding can reach the rule. Add a route, or correct the rule`;
-    return [{ kind: "not-routed", rule: name, field: "match", text, at: [at, "match"] }];
-  });
-}
+
+    const isReached = receiver.routes
+      .map(splitRoute)
+      .some(
+        ({ host, path }) =>
+          match.paths.some((other) => mayShareRequests(path, other)) &&
+          (match.hosts?.some((other) => mayShareHosts(host, other)) ?? true),
+      );
+    const text = `none of the Worker's routes (${receiver.routes.join(", ")}) matches these requests, so only calls through a service binding can reach the rule. Add a route, or correct the rule`;
+    return isReached ? [] : [{ kind: "not-routed", at: ["match"], text }];
+  },
+};

@@ -4,8 +4,10 @@ import { quote } from "../../../shared/quote.ts";
 import { getLocalAllowance } from "../../../shared/rules/bounds/bound.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { durationMs, formatDuration } from "../../../shared/time.ts";
+import type { Check } from "../check-types.ts";
 import { isOnAllTraffic } from "../config-warnings/assets.ts";
-import type { RuleWithPlans } from "./rule-groups.ts";
+import { withAttemptAccuracy } from "../context.ts";
+import { groupRuleVariants, type RuleWithPlans } from "./rule-groups.ts";
 import { findUnlikelyConditions } from "./unlikely-conditions.ts";
 
 export function getRuleNotes(entry: RuleWithPlans, addsCredits: boolean | undefined): readonly string[] {
@@ -69,3 +71,13 @@ function describeShortBan(rule: Rule): string | undefined {
   const length = formatDuration(recoveryMs);
   return `has a ${ban} of ${formatDuration(blockFor)}, but a ban does not reset the counter. The client is rejected for up to ${length}, until ${recovery}. A retry between the end of the ban and that time starts ${next}. Shorten the window, or ban for at least ${length} in block_for`;
 }
+
+export const ruleEffectCheck: Check = {
+  codes: {},
+  run({ code, ruleSets, rules }) {
+    const asApplied = (rule: Rule): Rule =>
+      withAttemptAccuracy(rule, rules.find(({ name }) => name === rule.name)?.appliedBy);
+    const baseRules = ruleSets.flatMap((ruleSet) => groupRuleVariants(ruleSet.rules.map(asApplied)));
+    return { notes: baseRules.flatMap((entry) => getRuleNotes(entry, code.addsCredits)) };
+  },
+};

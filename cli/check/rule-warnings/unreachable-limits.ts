@@ -13,7 +13,7 @@ const UNKNOWN_ROUTE = "/:route";
 export function findUnreachableLimit(
   route: RuleWithPlans,
   all: readonly RuleWithPlans[],
-): readonly Finding[] {
+): readonly Finding<"limit-unreachable">[] {
   const cap = all.find(({ rules }) =>
     route.rules.every((rule) => rules.some((other) => isCappedBy(rule, other))),
   );
@@ -27,7 +27,7 @@ export function findUnreachableLimitInCode(
   route: RuleWithPlans,
   all: readonly RuleWithPlans[],
   limiters: readonly SourceLimiter[],
-): readonly Finding[] {
+): readonly Finding<"limit-unreachable">[] {
   const listPlainUses = (entry: RuleWithPlans): readonly RuleUse[] => {
     const applying = limiters.flatMap(({ uses }) => uses).filter((use) => mayApply(use, entry));
     return applying.every(

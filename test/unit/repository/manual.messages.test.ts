@@ -4,7 +4,7 @@ import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, it } from "vitest";
-import { WARNING_CODES } from "../../../cli/project/warning-codes.ts";
+import { listWarningCodes } from "../../../scripts/reference/warning-codes.ts";
 import { MESSAGES_PAGE } from "../../../shared/log-events.ts";
 
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
@@ -26,7 +26,8 @@ it("each log event and each warning of check has one heading on the page that th
     "{shared,worker,coordinator,platform,plugins,presets,testing}/**/*.ts",
     /\bevent:|#log(?:Once)?\(|type AccountEventName =/,
   );
-  const codes = [...new Set([...events, ...WARNING_CODES])].filter((code) => code !== DATA_POINT);
+  const warnings = listWarningCodes().map(([code]) => code);
+  const codes = [...new Set([...events, ...warnings])].filter((code) => code !== DATA_POINT);
   const page = read(MESSAGES_PAGE.replace("onecount/", ""));
   const headings = Array.from(page.matchAll(/^#### `(.+)`$/gm), ([, code]) => code);
   expect(headings.sort()).toEqual(codes.sort());
