@@ -1,35 +1,15 @@
 /** The limiter in a framework's bundles. It passes each call to a limiter outside the bundle. */
 import { isWorkerd } from "../../testing/native.ts";
+import { METHODS } from "../../worker/generated/limiter-methods.ts";
 import { CREATE_ROUTE } from "../../worker/http/middleware/route-factory.ts";
 import { DECIDE_ATTEMPT } from "../../worker/library/attempt.ts";
 import { LimiterError } from "../../worker/library/error.ts";
-import type { LimiterOptions, OnecountLimiter } from "../../worker/library/types.ts";
+import type { LimiterOptions } from "../../worker/library/types.ts";
 import { loadNodeLimiter } from "./node-limiter.ts";
 import { createSandboxLimiter } from "./sandbox-limiter.ts";
 import { allBundles, GET_SITE_LIMITER } from "./shared-limiter.ts";
 
-const ASYNC_METHODS: readonly (keyof OnecountLimiter)[] = [
-  "limit",
-  "limitAll",
-  "attempt",
-  "peek",
-  "reserve",
-  "reserveAll",
-  "settle",
-  "charge",
-  "refund",
-  "topUp",
-  "setCount",
-  "reset",
-  "block",
-  "unban",
-  "override",
-  "removeOverride",
-  "listBlocks",
-  "listOverrides",
-  "usage",
-  "forget",
-];
+const ASYNC_METHODS: readonly string[] = [...METHODS, "attempt"];
 
 const NO_LIMITER =
   "The Worker's main module has not created the site's limiter. Deploy worker.js, and import the limiter's module in it " +

@@ -1,8 +1,8 @@
 /** The limiter's methods in the application. */
 import { shortenReason } from "../../shared/protocol/reasons.ts";
+import { METHODS } from "../generated/limiter-methods.ts";
 import { ADAPTER_HOOKS } from "../library/adapter-hooks.ts";
 import { LimiterError } from "../library/error.ts";
-import type { OnecountLimiter } from "../library/types.ts";
 import type { LimitResult } from "../operations/result-types.ts";
 import { findCalls, runMethodCall } from "./call-group.ts";
 import { type Connection, RETRY_SECONDS } from "./connection.ts";
@@ -11,28 +11,6 @@ import { BatchTooLargeError, TooLargeError } from "./failures.ts";
 import { keepAlive } from "./lifetime.ts";
 import { dispose, isReserving, type MethodCall, type MethodResult } from "./protocol.ts";
 import { awaitReply, awaitResult } from "./replies.ts";
-
-const METHODS = [
-  "limit",
-  "limitAll",
-  "peek",
-  "reserve",
-  "reserveAll",
-  "settle",
-  "reset",
-  "charge",
-  "refund",
-  "topUp",
-  "setCount",
-  "block",
-  "unban",
-  "override",
-  "removeOverride",
-  "listBlocks",
-  "listOverrides",
-  "usage",
-  "forget",
-] as const satisfies readonly (keyof OnecountLimiter)[];
 
 type Method = (typeof METHODS)[number];
 

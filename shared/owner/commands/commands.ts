@@ -15,7 +15,7 @@ import type {
   CommandReply,
   EntryAction,
 } from "../../protocol/commands.ts";
-import { isEntryAction, needsDeduplication } from "../../protocol/commands.ts";
+import { isEntryAction } from "../../protocol/commands.ts";
 import { getEntryId } from "../../protocol/entries.ts";
 import type { StatedLimit } from "../../protocol/messages.ts";
 import { getMaxLimit } from "../../rules/bounds/capacity.ts";
@@ -82,6 +82,15 @@ export function createsAccount({ action }: Command): boolean {
   }
   return !["peek", "settle", "refund", "unban"].includes(kind) && !isForgetAction(action);
 }
+
+/**
+ * Whether a second execution could change the counter again. A second reset would forgive the requests since the
+ * first.
+ */
+const needsDeduplication = (action: CommandAction): boolean =>
+  action.kind === "adjust" || action.kind === "charge"
+    ? action.id === undefined
+    : ["refund", "reset", "unblock"].includes(action.kind);
 
 const isForgetAction = (action: CommandAction): boolean => action.kind === "reset" && action.forget === true;
 
