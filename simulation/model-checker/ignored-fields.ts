@@ -8,6 +8,7 @@ import { Pace } from "../../shared/isolate/leases/pace.ts";
 import { FallbackShare } from "../../shared/isolate/outages/fallback-share.ts";
 import { Account } from "../../shared/owner/account.ts";
 import { OwnerLoad } from "../../shared/owner/load.ts";
+import { NoFalseRejections } from "../simulator/checks/no-false-rejections.ts";
 import { GrantsWithinLimit } from "../simulator/checks/owners.ts";
 import { Progress } from "../simulator/checks/progress.ts";
 import { Owner } from "../simulator/owner.ts";
@@ -24,6 +25,8 @@ export const IGNORED_FIELDS: ReadonlyMap<unknown, readonly string[]> = new Map<u
   // A limit is shared only among eight isolates or more, and no world has that many.
   [FallbackShare, ["#pace", "#blockedPace", "#paceAt", "#sharedPace"]],
   [Account, ["overload"]],
+  // A lease excuses a rejection only if its isolate is disconnected, and none ever is.
+  [NoFalseRejections, ["#leases", "#isolates"]],
   // This is written when lease requests arrive, and read only within that event.
   [GrantsWithinLimit, ["#statedCeilings"]],
 ]);

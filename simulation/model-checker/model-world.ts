@@ -19,11 +19,11 @@ import type { Violation } from "../simulator/checks/checker.ts";
 import { Clock } from "../simulator/clock.ts";
 import { Tally } from "../simulator/faults.ts";
 import { Hub } from "../simulator/hub.ts";
-import { HubConnection } from "../simulator/hub-connection.ts";
 import { Isolate } from "../simulator/isolate.ts";
 import type { Channel, Links, Network } from "../simulator/network.ts";
 import { type CallResult, type CrashPoint, Owner } from "../simulator/owner.ts";
 import type { Request } from "../simulator/request.ts";
+import { Subscription } from "../simulator/subscription.ts";
 import { START, World } from "../simulator/world.ts";
 import type { Random } from "../tools/random.ts";
 import { readRules } from "../tools/read-rules.ts";
@@ -102,7 +102,7 @@ export class ModelWorld extends World {
     // These are constant, hold only statistics, or cache what can be recomputed.
     this.#excluded = new Set([
       ...[script, rules, ...rules, hashers, places, this.links, ...this.links, this.network, this.#eventLog],
-      ...[Hub, ForwardingHub, HubConnection, Clock, Tally, KeyHasher, RuleSet],
+      ...[Hub, ForwardingHub, Subscription, Clock, Tally, KeyHasher, RuleSet],
       ...Object.values(ALGORITHMS),
     ]);
     this.#excluded.add(this.#excluded);

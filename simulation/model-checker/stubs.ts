@@ -28,7 +28,7 @@ export class ConnectedIsolate extends Isolate {
 
   override listen(): void {}
 
-  protected override ensureWatch(): void {}
+  protected override ensureSubscribed(): void {}
 }
 
 /** A timeout whose awaited event has already happened does nothing. Keeping it would only multiply the orders. */

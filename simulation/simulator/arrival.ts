@@ -3,7 +3,6 @@ import type { ClientCalendar } from "../../shared/calendar.ts";
 import type { Decision } from "../../shared/isolate/decision.ts";
 import type { KeyMessage } from "../../shared/keys/key.ts";
 import type { RequestLimit } from "../../shared/protocol/limit.ts";
-import type { ContextKind } from "./brief-contexts.ts";
 
 /** The input of a request. */
 export interface Arrival {
@@ -25,7 +24,6 @@ export interface Arrival {
 /** A request after its arrival. `Host` is the type of its isolate. */
 export interface ArrivedRequest<Host> extends Arrival {
   readonly isolate: Host;
-  readonly context: ContextKind;
   /** Virtual time of arrival, ms. */
   readonly at: number;
   /** Undefined while it waits. */

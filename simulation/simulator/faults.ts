@@ -55,8 +55,6 @@ export const FEATURES = {
   penalty: "a client got an automatic ban",
   escalation: "that ban was a later step of an escalating ban",
   pardon: "a higher limit or an enforced rule lifted an automatic ban",
-  queued: "a request was queued",
-  slot: "a queued request got its slot",
   refund: "cost was refunded",
   "top-up": "a quota was topped up",
   "add-credits": "credits were bought",
@@ -77,7 +75,6 @@ export const FEATURES = {
   mode: "an edit switched between shadow and enforce",
   on_failure: "an edit changed on_failure",
   block_for: "an edit added, changed or removed block_for",
-  over: "an edit switched the queue on or off",
   limits: "an edit added a plan",
 } as const;
 
@@ -101,9 +98,8 @@ export class Tally {
   announcements = 0;
   frames = 0;
   connections = 0;
-  /** Worlds with brief contexts (`brief-contexts.ts`), and the brief hub connections in them. */
+  /** Worlds in which subscriptions to hubs are brief. */
   briefWorlds = 0;
-  briefConnections = 0;
   /** Worlds in which a hub shed load, a hub dropped a claim, an owner withheld one, and a region did not shed for that one. */
   sheddingWorlds = 0;
   droppingWorlds = 0;
@@ -141,7 +137,6 @@ const COUNTS = [
   "frames",
   "connections",
   "briefWorlds",
-  "briefConnections",
   "sheddingWorlds",
   "droppingWorlds",
   "withholdingWorlds",

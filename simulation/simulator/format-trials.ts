@@ -13,7 +13,7 @@ export function formatTrials(report: TrialsReport, more: string): string {
     `${formatNumber(runs)} trials, seeds ${from} to ${from + runs - 1}, in ${seconds.toFixed(1)} s on ${on}`,
     `${formatNumber(tally.steps)} steps, ${formatNumber(tally.requests)} requests, ${formatNumber(tally.admitted)} of them allowed, ` +
       `${formatNumber(tally.asks)} lease requests, ${formatNumber(tally.announcements)} announcements, ${formatNumber(tally.changes)} rule changes`,
-    `${formatNumber(tally.briefWorlds)} worlds with brief contexts, in which ${formatNumber(tally.briefConnections)} hub connections were brief`,
+    `${formatNumber(tally.briefWorlds)} worlds had brief subscriptions to their hubs`,
     `${formatNumber(tally.sheddingWorlds)} worlds shed load: ${formatNumber(tally.droppingWorlds)} dropped a claim, ` +
       `${formatNumber(tally.withholdingWorlds)} withheld one, ${formatNumber(tally.partlySheddingWorlds)} of those before all regions shed`,
     "",

@@ -17,13 +17,11 @@ import type { KeyAndCost } from "../../shared/rules/keys/request-key.ts";
 import { RuleSet } from "../../shared/rules/rule-set.ts";
 import { after, between, type EpochMs, earlier, NEVER } from "../../shared/time.ts";
 import type { Arrival, ArrivedRequest } from "./arrival.ts";
-import { BriefHubConnection, BriefSender, type ContextKind } from "./brief-contexts.ts";
 import type { Clock } from "./clock.ts";
 import type { Hub } from "./hub.ts";
-import { HubConnection, type Subscriber } from "./hub-connection.ts";
 import { type Caller, type CallerWorld, type CallObserver, LeaseTransport } from "./lease-transport.ts";
 import type { Links } from "./network.ts";
-import { Queue, type QueueExit, type QueueHost, type QueueObserver, type QueueWorld } from "./queue.ts";
+import { type Subscriber, type SubscriberWorld, Subscription } from "./subscription.ts";
 
 export interface IsolateOptions extends ClientStoreOptions {
   /** Index of its place. */
@@ -42,7 +40,7 @@ export interface IsolateOptions extends ClientStoreOptions {
 type Request = ArrivedRequest<Isolate>;
 
 /** The events that an isolate reports. `Observer` describes them. */
-export interface IsolateObserver extends CallObserver, QueueObserver {
+export interface IsolateObserver extends CallObserver {
   onArrival(request: Request): void;
   onDecision(request: Request, decision: Decision): void;
   onReplyReceived(isolate: Isolate, leaseRequest: LeaseRequest, reply: LeaseReply): void;
@@ -51,15 +49,14 @@ export interface IsolateObserver extends CallObserver, QueueObserver {
 }
 
 /** What an isolate needs from its world. */
-export interface IsolateWorld extends CallerWorld, QueueWorld {
+export interface IsolateWorld extends CallerWorld, SubscriberWorld {
   readonly observer: IsolateObserver;
-  readonly drawContext: (() => ContextKind) | undefined;
   readonly anchored: ClientCalendar | undefined;
   readonly handler: ((request: Request, held: number, settle: (cost: number) => void) => void) | undefined;
   hub(region: Region): Hub;
 }
 
-export class Isolate extends VirtualRuntime implements Caller, Subscriber, QueueHost {
+export class Isolate extends VirtualRuntime implements Caller, Subscriber {
   readonly world: IsolateWorld;
   /** Its serial number in the world, starting at 1. */
   readonly number: number;
@@ -70,13 +67,8 @@ export class Isolate extends VirtualRuntime implements Caller, Subscriber, Queue
   isBroken: boolean;
   readonly idle: boolean;
   readonly unlimited: boolean;
-  /** The kind of the context whose code is running. */
-  context: ContextKind = "request";
-  /** Set only in a world with brief contexts. */
-  readonly #briefSender: BriefSender | undefined;
   readonly #transport: LeaseTransport;
-  readonly #queue: Queue;
-  readonly #watch: HubConnection;
+  readonly #subscription: Subscription;
   #noRules: RuleSet;
   /** The number of samples that it has sent to owners. */
   sampleCalls = 0;
@@ -96,12 +88,7 @@ export class Isolate extends VirtualRuntime implements Caller, Subscriber, Queue
     this.unlimited = options.unlimited;
     this.#noRules = RuleSet.empty(options.rules);
     this.#transport = new LeaseTransport(this);
-    this.#queue = new Queue(this);
-    this.#briefSender = world.drawContext && new BriefSender(this, (...args) => this.deliver(...args));
-    this.#watch =
-      this.#briefSender === undefined
-        ? new HubConnection(this, options.region)
-        : new BriefHubConnection(this, options.region, this.#briefSender);
+    this.#subscription = new Subscription(this, options.region);
   }
 
   now(): EpochMs {
@@ -120,7 +107,6 @@ export class Isolate extends VirtualRuntime implements Caller, Subscriber, Queue
       ...arrival,
       rules,
       isolate: this,
-      context: this.context,
       at,
       decision: undefined,
       waited: false,
@@ -147,7 +133,7 @@ export class Isolate extends VirtualRuntime implements Caller, Subscriber, Queue
       getCalendar: () => arrival.calendar ?? world.anchored,
       ...(network !== undefined && { getNetwork: () => network }),
     };
-    const waitsUntil = this.#watch.firstFrame.join(set.enforced, this.now());
+    const waitsUntil = this.#subscription.firstFrame.join(set.enforced, this.now());
     if (waitsUntil === NEVER) {
       this.#decide(request, set, charged);
     } else {
@@ -160,12 +146,11 @@ export class Isolate extends VirtualRuntime implements Caller, Subscriber, Queue
   #decideAfterFirstFrame(request: Request, set: RuleSet, keyAndCost: KeyAndCost, until: EpochMs): void {
     request.waited = true;
     this.waiting.add(request);
-    const { firstFrame } = this.#watch;
+    const { firstFrame } = this.#subscription;
     const mayAsk = (index: number): boolean =>
       firstFrame.tryAsk(this.clients.getOwnerName(index, keyAndCost));
     const early = this.requests.askEarly(set, keyAndCost, mayAsk, this.now());
     const flushEarly = (): void => {
-      this.context = request.context;
       for (const client of early?.due ?? []) {
         this.flush(client);
       }
@@ -179,54 +164,33 @@ export class Isolate extends VirtualRuntime implements Caller, Subscriber, Queue
         this.requests.releaseEarly(early, this.now());
         flushEarly();
       }
-      this.#decide(request, set, keyAndCost, undefined, outcome);
+      this.#decide(request, set, keyAndCost, outcome);
     };
     flushEarly();
     const holdEnd = early === undefined ? until : earlier(until, after(this.now(), EARLY_HOLD_MAX));
-    this.#watch.waitForFirstFrame(holdEnd, () => {
+    this.#subscription.waitForFirstFrame(holdEnd, () => {
       if (!this.alive || !firstFrame.isPending || holdEnd === until) {
         return decide();
       }
       expireEarlyGrants(early?.parts ?? [], this.now());
       flushEarly();
-      this.#watch.waitForFirstFrame(after(this.now(), between(holdEnd, until)), decide);
+      this.#subscription.waitForFirstFrame(after(this.now(), between(holdEnd, until)), decide);
     });
   }
 
-  /** Decides a request, and lets it wait for its owner or in a queue, as the pipeline does. */
-  #decide(
-    request: Request,
-    set: RuleSet,
-    keyAndCost: KeyAndCost,
-    slots?: readonly QueueExit[],
-    attempt?: Decision | WaitingRequest,
-  ): void {
+  /** Decides a request, and lets it wait for its owner. */
+  #decide(request: Request, set: RuleSet, keyAndCost: KeyAndCost, attempt?: Decision | WaitingRequest): void {
     const proceed = (outcome: Decision | WaitingRequest): void => {
-      this.context = request.context;
-      if (outcome.kind === "waiting") {
-        request.waited = true;
-        this.waiting.add(request);
-        this.wait(outcome, proceed);
-        this.ensureWatch();
-        return;
-      }
-      const retry = (exit: QueueExit): void =>
-        this.#decide(request, set, keyAndCost, [...(slots ?? []), exit]);
-      if (outcome.overLimitPart === undefined || !this.#queue.enter(request, outcome, retry)) {
-        for (const slot of slots ?? []) {
-          slot.settle(outcome);
-        }
+      if (outcome.kind !== "waiting") {
         this.#finish(request, outcome);
         return;
       }
       request.waited = true;
       this.waiting.add(request);
-      for (const client of outcome.due) {
-        this.flush(client);
-      }
+      this.wait(outcome, proceed);
+      this.ensureSubscribed();
     };
-    const slotQuotas = slots?.flatMap(({ turn }) => turn ?? []);
-    proceed(attempt ?? this.requests.decide(set, keyAndCost, this.now(), slotQuotas));
+    proceed(attempt ?? this.requests.decide(set, keyAndCost, this.now()));
   }
 
   #finish(request: Request, outcome: Decision): void {
@@ -248,20 +212,19 @@ export class Isolate extends VirtualRuntime implements Caller, Subscriber, Queue
     for (const client of [...outcome.due, ...decided.due]) {
       this.flush(client);
     }
-    if (!outcome.admitted || (outcome.due.length > 0 && this.#watch.holdsLease)) {
-      this.ensureWatch();
+    if (!outcome.admitted || outcome.due.length > 0) {
+      this.ensureSubscribed();
     }
     request.done(request);
     for (const { reservation } of decided.reservedCharges ?? []) {
-      site?.(request, reservation.cost, (cost) => this.#onResponse(request, decided, cost));
+      site?.(request, reservation.cost, (cost) => this.#onResponse(decided, cost));
     }
   }
 
-  #onResponse({ context }: Request, decision: Decision, cost: number): void {
+  #onResponse(decision: Decision, cost: number): void {
     if (!this.alive) {
       return;
     }
-    this.context = context;
     for (const client of this.requests.onResponse(decision, () => cost, this.now()).due) {
       this.flush(client);
     }
@@ -283,14 +246,6 @@ export class Isolate extends VirtualRuntime implements Caller, Subscriber, Queue
           this.flush(client);
         }
       });
-    }
-  }
-
-  override flush(client: Client): void {
-    if (this.context === "request") {
-      super.flush(client);
-    } else {
-      this.#briefSender?.flush(client);
     }
   }
 
@@ -316,53 +271,33 @@ export class Isolate extends VirtualRuntime implements Caller, Subscriber, Queue
 
   /** Called for every request, even if no rule matches it. Connects to the hub if that is due. */
   listen(): void {
-    this.context = this.world.drawContext?.() ?? "request";
     if (this.now() >= this.clients.changeEndsAt) {
       this.change([]);
     }
     if (!this.idle) {
-      this.#watch.onRequest();
+      this.#subscription.renew(this.jitter());
     }
   }
 
-  /** As `Limiter.listen` does. */
-  protected ensureWatch(): void {
-    if (!this.idle) {
-      this.#watch.ensure();
-    }
-  }
-
-  /** As `HubConnection` does when it opens a connection. Returns true if the isolate holds a long lease. */
-  returnIdleLeases(): boolean {
-    const holders = this.clients.listLongLeases(this.now());
-    for (const client of holders) {
-      this.flush(client);
-    }
-    return holders.length > 0;
-  }
-
-  /** As `HubConnection` does when its last connection has ended. */
-  returnLeases(): void {
-    for (const client of this.clients.records()) {
-      if (client.lease.returnLease(this.now())) {
-        this.flush(client);
-      }
+  /** A request can outlast the subscription under which it arrived. */
+  protected ensureSubscribed(): void {
+    if (!this.idle && this.#subscription.isDue) {
+      this.#subscription.renew(this.jitter());
     }
   }
 
   /** True while it is connected to its hub. */
   get isConnected(): boolean {
-    return this.#watch.listens;
+    return this.#subscription.isConnected;
   }
 
   die(): void {
     this.alive = false;
-    this.#watch.end();
+    this.#subscription.close();
     this.waiting.clear();
   }
 
   protected deliver(client: Client, call: SentLeaseRequest, end: (outcome: AttemptOutcome) => void): void {
-    this.#watch.onLeaseRequest(call.request);
     this.#transport.send(client.rule, getOwnerName(client.rule, client.key), call, (outcome) => {
       if (!this.alive) {
         return;

@@ -32,12 +32,6 @@ export class Observer implements IsolateObserver, OwnerObserver, HubObserver {
   onRuleChangeReceived(_isolate: Isolate, _change: RuleChange): void {}
   /** An owner has executed a command. Its effect is not durable yet, and is lost if the owner crashes now. */
   onCommandExecuted(_owner: Owner, _done: ExecutedCommand): void {}
-  /** A request joins a queue. */
-  onQueued(_request: Request, _ticket: string): void {}
-  /** A request leaves its queue: with a slot, because the queue is full, or because its wait has expired. */
-  onDequeued(_request: Request, _how: "granted" | "full" | "expired"): void {}
-  /** An owner has given a queued request its slot. */
-  onSlotGranted(_ticket: string): void {}
   /** The effect of a command has become durable. */
   onCommandDurable(_owner: Owner, _done: ExecutedCommand): void {}
   /** An owner has read an account from its row. */

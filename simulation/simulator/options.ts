@@ -48,11 +48,11 @@ ${FAULT_NAMES.map((name) => `                 ${name.padEnd(10)} ${FAULTS[name]}
 --ahead none   no rule has leases or grace (default: half of the rules)
 --auto drawn   every sixth rule has an automatic threshold (default: no rule)
 --changes WHEN temporary rule changes. all: in every trial; none: in no trial (default: in a quarter of the trials)
---brief WHICH  calls also come from Durable Objects, cron runs and queue consumers, which hold only brief hub connections.
+--brief WHICH  subscriptions to hubs last only a second, as in Durable Objects, cron runs and queue consumers.
                all: in every trial; none: in no trial (default: for every eighth seed)
 --limits WHICH runs only one of each seed's worlds:
                  none       the main world
-                 only       the limit world, with plans, limits from code, escalating bans, queues, refunds and deploys
+                 only       the limit world, with plans, limits from code, escalating bans, refunds and deploys
                  billing    the billing world, which adds top-ups, set counts and large numbers
                  credits    the credit world, with purchases, refunds and changing limits
                  periods    the period world, with several calendar periods and changing anchors

@@ -60,7 +60,6 @@ export interface OwnerObserver {
   onServed(owner: Owner, account: Account): void;
   onReplySent(owner: Owner, leaseRequest: LeaseRequest, leaseReply: LeaseReply): void;
   onCommandExecuted(owner: Owner, done: ExecutedCommand): void;
-  onSlotGranted(ticket: string): void;
   onCommandDurable(owner: Owner, done: ExecutedCommand): void;
   onAccountLoaded(owner: Owner, account: Account): void;
   onRowStored(owner: Owner, name: string, row: Uint8Array): void;
@@ -279,9 +278,6 @@ export class Owner {
   ): void {
     const { world } = this;
     const commit = this.#write(incarnation, effects.rows);
-    for (const ticket of effects.grantedTickets) {
-      world.observer.onSlotGranted(ticket);
-    }
     if (effects.alarmAt !== undefined) {
       this.#setAlarm(effects.alarmAt);
     }

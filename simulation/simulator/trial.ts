@@ -17,8 +17,8 @@ import { findListViolation } from "./lists.ts";
 import { runPeriodTrial } from "./periods/trial.ts";
 import {
   drawPlan,
-  getContextStream,
   getLiftKind,
+  hasBriefSubscriptions,
   type MainPlan,
   type Plan,
   type PlanSettings,
@@ -160,7 +160,7 @@ function runMainTrial(options: TrialOptions): TrialResult {
     leaseAfter: plan.leaseAfter,
     hubLimits: plan.hubLimits,
     smallHubRegion: plan.smallHubRegion,
-    contexts: getContextStream(seed, options, "main"),
+    isBrief: hasBriefSubscriptions(seed, options),
     ...(begin !== undefined && { start: begin }),
   });
   const checks = new Checks(world, nothingFails, plan.definitions);

@@ -7,6 +7,7 @@ import { once, VirtualScheduler } from "../../cli/traffic/replay/simulation/sche
 import type { HubLimits } from "../../coordinator/hub/claims/claim-store.ts";
 import type { ClientCalendar } from "../../shared/calendar.ts";
 import type { TableSize } from "../../shared/isolate/clients/client-table.ts";
+import { BRIEF_WATCH, LONG_WATCH, type WatchTiming } from "../../shared/isolate/hub/watch-schedule.ts";
 import { LEASE_AFTER } from "../../shared/isolate/leases/pace.ts";
 import { KeyHasher } from "../../shared/keys/key.ts";
 import { findCity, HUB_CITIES } from "../../shared/places/cities.ts";
@@ -27,7 +28,6 @@ import type { Rule } from "../../shared/rules/rule.ts";
 import { getWindowAlignment } from "../../shared/rules/window-alignment.ts";
 import { epochMs } from "../../shared/time.ts";
 import { drawBelow, type Random } from "../tools/random.ts";
-import { type ContextKind, drawContexts } from "./brief-contexts.ts";
 import { Clock } from "./clock.ts";
 import { Tally } from "./faults.ts";
 import { Hub } from "./hub.ts";
@@ -65,8 +65,8 @@ export interface WorldOptions {
   readonly hostFor?: (place: number) => number;
   /** Replaces LEASE_AFTER in all isolates. */
   readonly leaseAfter?: number;
-  /** The random stream that draws the context of each call. Without it, every call is an HTTP request in a Worker. */
-  readonly contexts?: Random | undefined;
+  /** True if subscriptions to hubs last only a second, so that isolates often miss announcements. */
+  readonly isBrief?: boolean;
 }
 
 /** A trial has few requests, so most trials grant leases sooner than production does. */
@@ -94,8 +94,7 @@ export class World implements IsolateWorld, OwnerWorld {
   readonly wire: "bytes" | "values";
   readonly isCrowded: boolean;
   readonly hubLimits: HubLimits | undefined;
-  /** Draws the context of a call. Set only in a world with brief contexts. */
-  readonly drawContext: (() => ContextKind) | undefined;
+  readonly subscriptionTiming: WatchTiming;
   observer: Observer;
   isolates: Isolate[] = [];
   readonly owners = new Map<string, Owner>();
@@ -137,8 +136,8 @@ export class World implements IsolateWorld, OwnerWorld {
     this.wire = options.wire ?? "values";
     this.isCrowded = options.isCrowded ?? false;
     this.hubLimits = options.hubLimits;
-    this.drawContext = options.contexts && drawContexts(options.contexts);
-    if (this.drawContext !== undefined) {
+    this.subscriptionTiming = options.isBrief ? BRIEF_WATCH : LONG_WATCH;
+    if (options.isBrief) {
       this.tally.briefWorlds += 1;
     }
     this.scheduler = new VirtualScheduler(options.start ?? START);

@@ -77,21 +77,6 @@ export class ObserverGroup extends Observer {
       observer.onCommandExecuted(...args);
     }
   }
-  override onQueued(...args: Parameters<Observer["onQueued"]>): void {
-    for (const observer of this.#all) {
-      observer.onQueued(...args);
-    }
-  }
-  override onDequeued(...args: Parameters<Observer["onDequeued"]>): void {
-    for (const observer of this.#all) {
-      observer.onDequeued(...args);
-    }
-  }
-  override onSlotGranted(...args: Parameters<Observer["onSlotGranted"]>): void {
-    for (const observer of this.#all) {
-      observer.onSlotGranted(...args);
-    }
-  }
   override onCommandDurable(...args: Parameters<Observer["onCommandDurable"]>): void {
     for (const observer of this.#all) {
       observer.onCommandDurable(...args);

@@ -43,8 +43,6 @@ export class History extends Observer {
   readonly #byClient = new Map<string, Ledger>();
   readonly #byKey = new Map<string, Ledger>();
   readonly #entries = new Map<Request, Entry>();
-  readonly #byTicket = new Map<string, Entry>();
-  readonly #aliveAt = new Map<Isolate, number>();
   /** By source and sequence number. */
   readonly #leaseRequests = new Map<string, SentRequest>();
   /** By source: the sequence number of the lease request whose reply is awaited. */
@@ -154,10 +152,6 @@ export class History extends Observer {
     return Math.max(getStart(now + aheadMs) - aheadMs + drift, ...jumps.map(({ at }) => at));
   }
 
-  isEvictedBefore(isolate: Isolate, time: number): boolean {
-    return !isolate.alive && (this.#aliveAt.get(isolate) ?? 0) < time;
-  }
-
   /** True if the isolate must have received all that the owner announced before `at`. */
   hasReceived(isolate: Isolate, at: number, by: number): boolean {
     return (
@@ -185,7 +179,6 @@ export class History extends Observer {
       (other) =>
         other.isolate === isolate &&
         other.generation === generation &&
-        other.paidBy !== "slot" &&
         // A request that has waited in vain counts from its arrival, but only in the local fallback.
         (paidBy === "fallback" && other.paidBy === "fallback" ? other.from : other.until) > since,
     );
@@ -195,9 +188,6 @@ export class History extends Observer {
 
   override onStep(): void {
     this.network.onStep();
-    for (const isolate of this.world.isolates) {
-      this.#aliveAt.set(isolate, this.now);
-    }
   }
 
   override onRuleChangeMade(change: RuleChange): void {
@@ -231,7 +221,6 @@ export class History extends Observer {
       generation: 0,
       grantedAt: 0,
       knownAt: never,
-      queue: undefined,
     };
     const ledger = this.getLedger(client);
     ledger.entries.push(entry);
@@ -262,29 +251,6 @@ export class History extends Observer {
     };
   }
 
-  override onQueued(request: Request, ticket: string): void {
-    const entry = this.getEntry(request);
-    entry.queue = "waiting";
-    entry.grantedAt = 0;
-    this.#byTicket.set(ticket, entry);
-    this.world.tally.features.queued += 1;
-  }
-
-  override onSlotGranted(ticket: string): void {
-    const entry = this.#byTicket.get(ticket);
-    if (entry?.queue === "waiting") {
-      entry.grantedAt ||= this.now;
-    }
-  }
-
-  override onDequeued(request: Request, how: Entry["queue"]): void {
-    const entry = this.getEntry(request);
-    entry.queue = how;
-    if (how !== "granted") {
-      entry.grantedAt = 0;
-    }
-  }
-
   override onDecision(request: Request, { admitted, retryAt, how }: Decision): void {
     const entry = this.getEntry(request);
     const ledger = this.getLedger(request.client);
@@ -304,10 +270,6 @@ export class History extends Observer {
     ledger.allowed.push(entry);
     if (how === "degraded") {
       entry.paidBy = "fallback";
-    } else if (entry.queue === "granted") {
-      entry.paidBy = "slot";
-      entry.knownAt = this.now;
-      this.world.tally.features.slot += 1;
     } else {
       this.#classify(ledger, entry);
     }

@@ -20,10 +20,10 @@ export interface Entry extends Statement {
   /** The cost that counts: 0 unless the request was allowed, and less after a refund in its isolate. */
   charged: number;
   /**
-   * What allowed it. `local`: the isolate's local allowance can cover it. `owner`: only a grant or a lease can. `slot`: a slot in the
-   * queue. `fallback`: `on_failure`.
+   * What allowed it. `local`: the isolate's local allowance can cover it. `owner`: only a grant or a lease can.
+   * `fallback`: `on_failure`.
    */
-  paidBy: "local" | "owner" | "slot" | "fallback" | undefined;
+  paidBy: "local" | "owner" | "fallback" | undefined;
   /** How often its isolate had evicted the client before. */
   generation: number;
   /** The owner made the grant that paid for it no earlier than this. */
@@ -32,8 +32,6 @@ export interface Entry extends Statement {
   grantReceivedAt?: number | undefined;
   /** From this time on, the owner must count it. */
   knownAt: number;
-  /** The state of its last wait in the queue. */
-  queue: "waiting" | "granted" | "full" | "expired" | undefined;
 }
 
 export interface Refund {

@@ -1,7 +1,7 @@
 /**
  * A seed's limit world. Requests with different limits share one counter here, while the faults of the main world are injected.
  *
- *    plan.ts        one rule with plans, bans or a queue, and the edits of its later versions
+ *    plan.ts        one rule with plans or bans, and the edits of its later versions
  *    deploys.ts     deploys these versions, at once or gradually, and rolls some back
  *    customers.ts   the plans and numbers that the Worker's code returns
  *    operator.ts    refunds, manual commands and temporary changes
@@ -22,7 +22,7 @@ import { Progress } from "../checks/progress.ts";
 import { FaultInjector } from "../fault-injector.ts";
 import { HARMLESS } from "../faults.ts";
 import type { Observer } from "../observer.ts";
-import { getContextStream, getLiftKind, type PlanSettings, pick } from "../plan.ts";
+import { getLiftKind, hasBriefSubscriptions, type PlanSettings, pick } from "../plan.ts";
 import { Transcript } from "../transcript.ts";
 import type { TrialOptions, TrialResult } from "../trial-types.ts";
 import { drawLeaseAfter, World } from "../world.ts";
@@ -42,7 +42,7 @@ import { drawLimitPlan, type LimitPlan } from "./plan.ts";
 
 /** The first requests arrive once all isolates are connected to their hubs. */
 const LEAD_MS = 1_000;
-/** After the faults end, every request must be decided within this time: a queue's wait, and a call that is lost. */
+/** After the faults end, every request must be decided within this time, even if a call is lost. */
 const DRAIN_MS = 12_000;
 /** Other clients' requests keep the connections to the hubs open. */
 const HEARTBEAT_MS = 5_000;
@@ -74,7 +74,7 @@ export function runLimitTrial({ seed, print, observer, ...options }: TrialOption
     random: getStream("world"),
     wire: "bytes",
     leaseAfter: plan.leaseAfter,
-    contexts: getContextStream(seed, options, isBilling ? "billing" : "limits"),
+    isBrief: hasBriefSubscriptions(seed, options),
   });
   const start = world.scheduler.now;
   const violations: Violation[] = [];

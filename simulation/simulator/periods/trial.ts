@@ -15,7 +15,7 @@ import { drawBelow, type Random, seededRandom, seedFor } from "../../tools/rando
 import { ObserverGroup } from "../checks/all.ts";
 import type { Report, Violation } from "../checks/checker.ts";
 import { FaultInjector } from "../fault-injector.ts";
-import { getContextStream, pick } from "../plan.ts";
+import { hasBriefSubscriptions, pick } from "../plan.ts";
 import { Transcript } from "../transcript.ts";
 import type { TrialOptions, TrialResult } from "../trial-types.ts";
 import { drawLeaseAfter, World } from "../world.ts";
@@ -46,7 +46,7 @@ export function runPeriodTrial({
     random: getStream("world"),
     wire: "bytes",
     leaseAfter: drawLeaseAfter(getStream("pace")),
-    contexts: getContextStream(seed, options, "periods"),
+    isBrief: hasBriefSubscriptions(seed, options),
   });
   const violations: Violation[] = [];
   const report: Report = (checker, text) => {

@@ -89,13 +89,6 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     ...NO_FAULTS,
   },
   {
-    name: "a queued request gets its slot under the latest request's limit",
-    seed: 4,
-    edits: [edit("owner/queue/slot-queue.ts", "getProbe(slot.limit)", "getProbe(undefined)")],
-    caughtBy: ["own-limit"],
-    ...NO_FAULTS,
-  },
-  {
     name: "a request with an unknown limit erases the client's limit from code",
     seed: 9,
     edits: [

@@ -13,12 +13,6 @@ import { describeEntry, LimitChecker } from "./checker.ts";
 
 export class Adjustments extends LimitChecker {
   readonly name = "adjustments";
-  /** The reserved cost when each command was executed. Reservations may be settled before its row is durable. */
-  readonly #reserved = new WeakMap<ExecutedCommand, number>();
-
-  override onCommandExecuted(_owner: Owner, done: ExecutedCommand): void {
-    this.#reserved.set(done, done.account?.leases.queue.reservedCost ?? 0);
-  }
 
   override onCommandDurable(_owner: Owner, done: ExecutedCommand): void {
     const { command, reply, at } = done;
@@ -47,7 +41,7 @@ export class Adjustments extends LimitChecker {
       isDuplicate ? "repeated" : (action.type as "top-up" | "set-count" | "refund")
     ] += 1;
     const { result } = reply;
-    const held = done.granted + done.leased + (this.#reserved.get(done) ?? 0);
+    const held = done.granted + done.leased;
     const problem =
       (isReused ? "was accepted, although its key had another amount" : undefined) ??
       (isDuplicate === (result.duplicate === true) ? undefined : `has duplicate: ${result.duplicate}`) ??
@@ -98,7 +92,7 @@ export class Adjustments extends LimitChecker {
   }
 }
 
-/** Only quota that isolates or queued requests still hold may come on top of a set count. */
+/** Only quota that isolates still hold may come on top of a set count. */
 function checkCount(amount: number, { count }: CommandResult, held: number): string | undefined {
   return count >= amount && count <= amount + held ? undefined : `leaves a count of ${count}`;
 }

@@ -106,10 +106,7 @@ export class Bans extends LimitChecker {
         mayLift: ({ penalty }) => isManual || penalty !== undefined,
       });
     }
-    const isOfQueue = action.kind === "acquire" || action.kind === "settle";
-    const senders = isOfQueue
-      ? ledger.entries.filter(({ queue }) => queue !== undefined)
-      : ledger.statements.filter((statement) => !("cost" in statement));
+    const senders = ledger.statements.filter((statement) => !("cost" in statement));
     this.#addMessage(ledger, senders, change?.id);
   }
 

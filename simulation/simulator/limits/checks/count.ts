@@ -62,14 +62,10 @@ function listSpends(
     if (entry === except || entry.from > then) {
       continue;
     }
-    const { isolate, until, charged, cost, queue } = entry;
+    const { isolate, until, charged, cost } = entry;
     // A rejected request may have been granted its cost, and the owner learns only later that it was not used.
     const endsAt = until + (charged > 0 ? 0 : 2 * lateMs);
-    // The slot of an evicted isolate is charged when it expires.
-    const slotEndsAt = entry.from + (entry.rule.waitMax ?? 0) + 2 * COMMAND_TIMEOUT;
-    if (queue !== undefined && history.isEvictedBefore(isolate, until + COMMAND_TIMEOUT)) {
-      spends.push({ at: Math.min(then, slotEndsAt), cost });
-    } else if (
+    if (
       endsAt > then &&
       (isolate.alive || until < Number.POSITIVE_INFINITY || entry.from > then - COMMAND_TIMEOUT)
     ) {
@@ -103,11 +99,8 @@ function subtractRefunds(history: History, ledger: Ledger, allowed: readonly Spe
     // An owner refunds only what it knows of: requests that still count, at isolates that can answer its survey in time.
     const since = Math.max(getWindowStart(history, ledger, at), resetAt) + lateMs;
     const known = ledger.allowed.filter(
-      ({ isolate, from, until, paidBy }) =>
-        from > since &&
-        until < surveyedAt &&
-        paidBy !== "slot" &&
-        answersSurvey(history, ledger, isolate, surveyedAt),
+      ({ isolate, from, until }) =>
+        from > since && until < surveyedAt && answersSurvey(history, ledger, isolate, surveyedAt),
     );
     let left = Math.min(cost, sumCharged(known) - refundedBefore);
     refundedBefore += cost;

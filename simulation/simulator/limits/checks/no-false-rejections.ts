@@ -128,7 +128,7 @@ export class NoFalseRejections extends LimitChecker {
   override onDecision(request: Request, { admitted, how }: Decision): void {
     const { history } = this;
     const entry = history.getEntry(request);
-    if (admitted || how === "degraded" || entry.queue === "full") {
+    if (admitted || how === "degraded") {
       return;
     }
     const ledger = history.getLedger(request.client);

@@ -17,7 +17,7 @@ export class OwnLimit extends LimitChecker {
   override onDecision(request: Request): void {
     const { history } = this;
     const entry = history.getEntry(request);
-    if (entry.paidBy !== "owner" && entry.paidBy !== "slot") {
+    if (entry.paidBy !== "owner") {
       return;
     }
     const ledger = history.getLedger(request.client);
@@ -43,9 +43,9 @@ export class OwnLimit extends LimitChecker {
   }
 
   /** Overrides that ended before this time cannot have paid for the request. */
-  #getOldestKnowledge({ isolate, from, grantedAt, paidBy }: Entry): number {
+  #getOldestKnowledge({ isolate, from, grantedAt }: Entry): number {
     const announcedAt = from - this.history.network.propagationMs;
-    const isInformed = paidBy === "owner" && this.history.hasReceived(isolate, grantedAt, from);
+    const isInformed = this.history.hasReceived(isolate, grantedAt, from);
     return isInformed ? announcedAt : Math.min(from, grantedAt);
   }
 
@@ -56,10 +56,7 @@ export class OwnLimit extends LimitChecker {
     // A request that arrived before a reset may have been granted before it.
     const arrivedAfter = resetAt + history.getDrift(ledger, resetAt);
     const isSameCredit = (other: Entry): boolean =>
-      entry.paidBy === "owner" &&
-      other.paidBy !== "slot" &&
-      other.isolate === entry.isolate &&
-      other.generation === entry.generation;
+      other.isolate === entry.isolate && other.generation === entry.generation;
     const allowed = ledger.allowed.filter(
       (other) =>
         other.paidBy !== "fallback" &&
@@ -74,8 +71,7 @@ export class OwnLimit extends LimitChecker {
       return allowed;
     }
     // A lease from before a set count may be spent until its isolate has received the revocation.
-    const isRevoked =
-      entry.paidBy === "owner" && history.hasReceived(entry.isolate, set.storedAt, entry.from);
+    const isRevoked = history.hasReceived(entry.isolate, set.storedAt, entry.from);
     return entry.grantedAt > set.storedAt || isRevoked
       ? [{ from: set.at, charged: set.cost }, ...allowed]
       : allowed;

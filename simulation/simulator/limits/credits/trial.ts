@@ -13,7 +13,7 @@ import { drawBelow, type Random, seededRandom, seedFor } from "../../../tools/ra
 import { ObserverGroup } from "../../checks/all.ts";
 import type { Report, Violation } from "../../checks/checker.ts";
 import { FaultInjector } from "../../fault-injector.ts";
-import { getContextStream, pick } from "../../plan.ts";
+import { hasBriefSubscriptions, pick } from "../../plan.ts";
 import { Transcript } from "../../transcript.ts";
 import type { TrialOptions, TrialResult } from "../../trial-types.ts";
 import { drawLeaseAfter, World } from "../../world.ts";
@@ -36,7 +36,7 @@ export function runCreditTrial({ seed, print, ...options }: TrialOptions): Trial
     random: getStream("world"),
     wire: "bytes",
     leaseAfter,
-    contexts: getContextStream(seed, options, "credits"),
+    isBrief: hasBriefSubscriptions(seed, options),
   });
   const { scheduler } = world;
   const violations: Violation[] = [];

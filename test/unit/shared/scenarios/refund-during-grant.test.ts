@@ -21,7 +21,6 @@ const createEntry = (from: number, until: number, cost: number): Entry => ({
   generation: 0,
   grantedAt: from,
   knownAt: until,
-  queue: undefined,
 });
 
 /** Returns the violations that the checker reports when a request with `cost` is allowed after the `earlier` request. */

@@ -71,7 +71,6 @@ const MAIN_WORLDS = [
 ] as const;
 
 const LIMIT_WORLDS = [
-  [132, "a queued request gets its slot under its own limit"],
   [520, "an override scales a bucket's burst from the rule, not from the rounded burst of a limit from code"],
   [670, "an automatic ban records the mode of the request that caused it"],
   [807, "an isolate that only reports usage does not lift an automatic ban"],
@@ -85,7 +84,6 @@ const LIMIT_WORLDS = [
   [6_000_029, "a grant from just before a reset still counts"],
   [8_000_092, "a block ends when the grant of an evicted isolate stops counting"],
   [1_904, "a rule change does not lift an automatic ban again after a request under another plan"],
-  [20_886, "the cost of a queue slot does not become debt under a lower limit"],
   [41_820, "a refund under a higher limit ends a block"],
   [910_000_731, "a request is not allowed far beyond its own limit of 2"],
   [910_002_805, "a cached block does not reject a client that has remaining quota"],
@@ -103,7 +101,6 @@ const LIMIT_WORLDS = [
   [976_015_138, "a refund does not refill a bucket up to the expiry of an unreported grant"],
   [976_017_225, "a refund returns only its own tokens during a gradual deployment"],
   [977_010_365, "a refund from a version with a lower limit ends a rejection under the higher limit"],
-  [978_005_585, "a ticket that is settled during its wait takes no slot when the wait ends"],
   [
     99_409_853,
     "the local fallback does not carry reported usage into the next window when its clock is ahead",
@@ -111,7 +108,6 @@ const LIMIT_WORLDS = [
   [99_410_259, "the local fallback frees reported usage when the owner's window ends"],
   [161_690_105, "the local fallback knows that a bucket refilled faster until its override ended"],
   [45_846_221, "a late copy of a replaced lease request does not refill a bucket at its higher limit"],
-  [45_847_052, "a late copy of a replaced lease request does not make room for queued requests"],
   [169_539_394, "of two requests that are rejected together, the one whose rule has block_for earns the ban"],
   [169_539_939, "the local fallback counts a bucket's debt after the client moves to a higher plan"],
   [5_703_067, "a bucket refills under a temporary change until a request replaces it with a lower limit"],
