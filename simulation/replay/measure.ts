@@ -1,10 +1,9 @@
 /** Compares a limiter's decisions with those of the exact counter. */
 import type { Rule } from "../../shared/rules/rule.ts";
 import type { EpochMs } from "../../shared/time.ts";
-import { getPeakInAlignedWindows, getPeakInAnyInterval } from "../clients/bound.ts";
-import type { AllowedRequest } from "../clients/client.ts";
 import type { RuleCharge } from "./charges.ts";
 import { type Charge, ExactCounter, getWindowIndex } from "./exact-counter.ts";
+import { type AllowedRequest, getPeakInAlignedWindows, getPeakInAnyInterval } from "./peaks.ts";
 
 /** A request that a limiter decided. */
 export interface MeasuredDecision {

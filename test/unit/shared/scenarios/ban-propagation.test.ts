@@ -2,12 +2,12 @@
 
 import { describe, expect, it } from "vitest";
 import { epochMs } from "../../../../shared/time.ts";
-import { getPlace } from "../../../../simulation/clients/simulated-world.ts";
 import type { Isolate } from "../../../../simulation/simulator/isolate.ts";
 import { World } from "../../../../simulation/simulator/world.ts";
 import { seededRandom } from "../../../../simulation/tools/random.ts";
 import { readRules } from "../../../../simulation/tools/read-rules.ts";
 import { isFull } from "../../../length.ts";
+import { getPlace } from "../../support/get-place.ts";
 
 const HOUR_MS = 3_600_000;
 /** 200 clients take a minute, in which each hub connection is renewed twice. */

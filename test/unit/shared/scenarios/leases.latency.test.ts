@@ -3,13 +3,13 @@ import { expect, test } from "vitest";
 import { REVOKE_TIMEOUT } from "../../../../shared/protocol/messages.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
 import { durationMs } from "../../../../shared/time.ts";
-import { getPlace } from "../../../../simulation/clients/simulated-world.ts";
 import type { Isolate } from "../../../../simulation/simulator/isolate.ts";
 import { World } from "../../../../simulation/simulator/world.ts";
 import { DEFAULT_POPS } from "../../../../simulation/tools/pops.ts";
 import { drawBelow, seededRandom, seedFor } from "../../../../simulation/tools/random.ts";
 import { percentile } from "../../../../simulation/tools/statistics.ts";
 import { isFull } from "../../../length.ts";
+import { getPlace } from "../../support/get-place.ts";
 import { ruleWith } from "../../support/manual-world.ts";
 
 const createApiRule = (overrides: Partial<Rule> = {}): Rule =>

@@ -1,4 +1,6 @@
 /** The input and the output of one run: rules, the requests that clients send, and the responses that they receive. */
+import { durationMs } from "../../../../shared/time.ts";
+import type { Charge, CountedRule } from "../../../../simulation/replay/exact-counter.ts";
 import { getOneWayMs, type Place, POPS, type Pop } from "../../../../simulation/virtual-platform/places.ts";
 
 export const WINDOWS_MS = {
@@ -21,6 +23,9 @@ export interface Rule {
   readonly window: keyof typeof WINDOWS_MS;
   readonly burst?: number;
   readonly exact?: boolean;
+  /** With 1 there is no local allowance, and with 4 there is one even under a small limit. */
+  readonly threshold?: 1 | 4;
+  readonly lease?: 0;
   readonly on_failure?: "closed";
   /** True if the rule counts each request's cost. Otherwise it counts requests. */
   readonly hasCosts?: boolean;
@@ -44,6 +49,8 @@ export interface Arrival {
   readonly client: number;
   readonly isolate: number;
   readonly cost: number;
+  /** The index of the only rule that a call names. Only `checkEveryRejection` can judge such requests. */
+  readonly onlyRule?: number | undefined;
 }
 
 export interface Case extends Setup {
@@ -55,6 +62,8 @@ export interface Case extends Setup {
 export interface Answer {
   readonly isAllowed: boolean;
   readonly isFallback: boolean;
+  /** A middleware's `Retry-After`. */
+  readonly retryAfterMs?: number;
 }
 
 /** A request and its response. The times are Unix times in whole milliseconds, as a Worker reads them. */
@@ -74,6 +83,9 @@ export const isCalendar = ({ window }: Rule): boolean => window === "day" || win
 
 /** Returns the local allowance that docs/concepts/accuracy.md publishes. It is 0 under an exact rule. */
 export function getAllowance(rule: Rule): number {
+  if (rule.threshold !== undefined) {
+    return rule.threshold === 1 ? 0 : Math.min(5, rule.limit);
+  }
   const isSmall = Math.min(rule.limit, getCapacity(rule)) <= 10;
   const isExact = rule.algorithm === "concurrent" || (rule.exact ?? (isSmall || isCalendar(rule)));
   return isExact ? 0 : Math.min(5, rule.limit);
@@ -86,6 +98,19 @@ export function getPeriod({ window }: Rule, at: number): number {
   }
   const date = new Date(at);
   return 12 * date.getUTCFullYear() + date.getUTCMonth();
+}
+
+/** Describes a rule to the exact counter. Calendar months differ in length, so their grid holds only around `at`. */
+export function getCharge(rule: Rule, at: number): Charge {
+  const { limit, window } = rule;
+  const algorithm = rule.algorithm as CountedRule["algorithm"];
+  const date = new Date(at);
+  const offsetMs = window === "month" ? Date.UTC(date.getUTCFullYear(), date.getUTCMonth()) : 0;
+  return {
+    rule: { name: "", algorithm, limit, burst: getCapacity(rule), cost: 1 },
+    key: "",
+    grid: { lengthMs: durationMs(WINDOWS_MS[window]), offsetMs: durationMs(offsetMs) },
+  };
 }
 
 export const getHandlerMs = ({ rules }: Setup): number =>

@@ -2,11 +2,13 @@
  * The promises, stated in terms of what a client sends and receives. Each check takes one client's exchanges in order
  * of arrival, and describes the first violation that it finds.
  */
+import { ExactCounter } from "../../../../simulation/replay/exact-counter.ts";
 import { getHintedPlace } from "../../../../simulation/virtual-platform/places.ts";
 import {
   type Exchange,
   getAllowance,
   getCapacity,
+  getCharge,
   getCost,
   getMarginMs,
   getPeriod,
@@ -107,6 +109,43 @@ const checkNoFalseRejection: Check = (setup, exchanges) => {
   );
 };
 
+const appliesTo = ({ onlyRule }: Exchange, index: number): boolean => (onlyRule ?? index) === index;
+
+/** Returns when a request fits, from `at` on, beside the allowed ones among other requests. */
+export function findFit(
+  { rules }: Setup,
+  exchange: Exchange,
+  others: readonly Exchange[],
+  at: number,
+): number {
+  const allowed = listAllowed(others).sort((a, b) => a.decidedAt - b.decidedAt);
+  const times = rules.map((rule, index) => {
+    const [counter, charge] = [new ExactCounter(), getCharge(rule, at)];
+    for (const { decidedAt, cost } of allowed.filter((other) => appliesTo(other, index))) {
+      counter.admit(Math.min(at, decidedAt), charge, getCost(rule, cost));
+    }
+    return appliesTo(exchange, index) ? counter.fitsFrom(at, charge, getCost(rule, exchange.cost)) : at;
+  });
+  return Math.max(...times);
+}
+
+/**
+ * No rejected request fits beside the allowed ones, even after the client has exceeded its limit. Quota that became free less
+ * than a round trip ago does not count, because a distant isolate cannot know of it yet. There is no other tolerance.
+ */
+export const checkEveryRejection: Check = (setup, exchanges) => {
+  const roundTripMs = getMarginMs(setup) / 2;
+  const rejected = exchanges.filter((exchange) => {
+    if (exchange.isAllowed) {
+      return false;
+    }
+    const { decidedAt } = exchange;
+    const others = exchanges.filter(({ arrivedAt }) => arrivedAt <= decidedAt);
+    return [decidedAt - roundTripMs, decidedAt].every((at) => findFit(setup, exchange, others, at) <= at);
+  });
+  return rejected[0] && `false rejection: ${rejected.length} that fitted, first ${describe(rejected[0])}`;
+};
+
 /**
  * A client gets 90 % of what the plain object gives it, rounded down to whole requests. The order of simultaneous
  * requests decides which costs fit, so it is enough to get that share in the unit of one rule.
@@ -121,7 +160,7 @@ const checkThroughput: Check = ({ rules }, exchanges, plain) => {
   return `starved: got ${rules.map((rule) => `${sum(rule, exchanges)} instead of ${sum(rule, plain)}`).join(", and ")}`;
 };
 
-const checkNoFallback: Check = (_, exchanges) => {
+export const checkNoFallback: Check = (_, exchanges) => {
   const first = exchanges.find(({ isFallback }) => isFallback);
   return first && `fallback: ${describe(first)}, after ${first.decidedAt - first.arrivedAt} ms`;
 };

@@ -1,45 +1,16 @@
 /** The yardstick: one Durable Object for each client, which decides every request. It shares no code with Onecount. */
+import { ExactCounter } from "../../../../simulation/replay/exact-counter.ts";
 import type { ObjectClass } from "../../../../simulation/virtual-platform/durable-object.ts";
 import type { Platform } from "../../../../simulation/virtual-platform/platform.ts";
 import type { MeteredStorage } from "../../../../simulation/virtual-platform/storage.ts";
 import { Deployment, type Scope } from "../../support/deployment.ts";
-import {
-  type Case,
-  type Exchange,
-  getCapacity,
-  getCost,
-  getHandlerMs,
-  getPeriod,
-  type Rule,
-  WINDOWS_MS,
-} from "./case.ts";
+import { type Case, type Exchange, getCharge, getCost, getHandlerMs, type Rule } from "./case.ts";
 import { runCase, type Worker } from "./send.ts";
 
 interface Counter {
-  /** The allowed requests, oldest first. */
-  readonly log: { readonly at: number; readonly cost: number }[];
+  /** One for each rule. */
+  readonly exact: readonly ExactCounter[];
   running: number;
-}
-
-function getUsed(rule: Rule, { log, running }: Counter, now: number): number {
-  const windowMs = WINDOWS_MS[rule.window];
-  if (rule.algorithm === "concurrent") {
-    return running;
-  }
-  if (rule.algorithm === "token-bucket") {
-    // The level is scaled by the window, so that it stays an integer.
-    let level = 0;
-    for (const [index, { at, cost }] of log.entries()) {
-      const refill = ((log[index + 1]?.at ?? now) - at) * rule.limit;
-      level = Math.max(0, level + getCost(rule, cost) * windowMs - refill);
-    }
-    return level / windowMs;
-  }
-  return log
-    .filter(({ at }) =>
-      rule.algorithm === "fixed-window" ? getPeriod(rule, at) === getPeriod(rule, now) : now - at < windowMs,
-    )
-    .reduce((sum, { cost }) => sum + getCost(rule, cost), 0);
 }
 
 function createObjectClass(rules: readonly Rule[], now: () => number): ObjectClass {
@@ -51,16 +22,25 @@ function createObjectClass(rules: readonly Rule[], now: () => number): ObjectCla
 
     constructor({ id, storage }: { id: { name: string }; storage: MeteredStorage }) {
       this.#storage = storage;
-      this.#counter = counters.get(id.name) ?? { log: [], running: 0 };
+      this.#counter = counters.get(id.name) ?? { exact: rules.map(() => new ExactCounter()), running: 0 };
       counters.set(id.name, this.#counter);
     }
 
     take(cost: number): boolean {
       const at = now();
-      if (rules.some((rule) => getUsed(rule, this.#counter, at) + getCost(rule, cost) > getCapacity(rule))) {
+      const parts = rules.map((rule, index) => ({ rule, exact: this.#counter.exact[index] as ExactCounter }));
+      const fits = parts.every(({ rule, exact }) =>
+        rule.algorithm === "concurrent"
+          ? this.#counter.running + getCost(rule, cost) <= rule.limit
+          : exact.fitsFrom(at, getCharge(rule, at), getCost(rule, cost)) <= at,
+      );
+      if (!fits) {
         return false;
       }
-      this.#counter.log.push({ at, cost });
+
+      for (const { rule, exact } of parts) {
+        exact.admit(at, getCharge(rule, at), getCost(rule, cost));
+      }
       this.#counter.running += 1;
       this.#storage.kv.put("counter", at);
       return true;

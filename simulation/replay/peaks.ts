@@ -1,27 +1,10 @@
-/** Checks a client's allowed requests against the maximum overshoot. */
-import type { Rule } from "../../shared/rules/rule.ts";
-import { getCapacity } from "../simulator/checks/capacity.ts";
-import type { AllowedRequest } from "./client.ts";
-import { getLocalAllowance } from "./rule-cases.ts";
+/** The highest cost that a client was allowed in one window. */
 
-/**
- * Returns how far the allowed cost exceeds the maximum for this number of isolates. It is at most 0 if the guarantee
- * holds.
- * @param admitted in the order in which they were allowed
- */
-export function getExcessOverBound(
-  rule: Rule,
-  isolates: number,
-  admitted: readonly AllowedRequest[],
-): number {
-  if (rule.algorithm === "token-bucket") {
-    return getBucketExcess(rule, isolates, admitted);
-  }
-  const highest =
-    rule.algorithm === "fixed-window"
-      ? getPeakInAlignedWindows(rule.window, admitted)
-      : getPeakInAnyInterval(rule.window, admitted);
-  return highest - rule.limit - (isolates - 1) * getLocalAllowance(rule);
+export interface AllowedRequest {
+  /** When the request arrived, and when it was allowed. */
+  readonly arrivedAt: number;
+  readonly allowedAt: number;
+  readonly cost: number;
 }
 
 /** Returns the highest cost of the requests that both arrived and were allowed within one interval of this length. */
@@ -73,25 +56,4 @@ export function getPeakInAlignedWindows(lengthMs: number, admitted: readonly All
     }
   }
   return highest;
-}
-
-/**
- * In any interval of length τ, a bucket allows B + L·τ/W. Each isolate adds its local allowance for every window that
- * the interval touches. The interval starts when the first of its requests arrives.
- */
-function getBucketExcess(rule: Rule, isolates: number, admitted: readonly AllowedRequest[]): number {
-  const allowance = isolates * getLocalAllowance(rule);
-  /** The maximum cost that may be allowed up to a time, apart from a constant. */
-  const getMaxAllowed = (at: number): number =>
-    (rule.limit * at) / rule.window + allowance * Math.floor(at / rule.window);
-  let highest = 0;
-  let sum = 0;
-  /** The most unused quota at the arrival of any request so far. The worst interval starts at that request. */
-  let start = Number.NEGATIVE_INFINITY;
-  for (const { arrivedAt, allowedAt, cost } of admitted) {
-    start = Math.max(start, getMaxAllowed(arrivedAt) - sum);
-    sum += cost;
-    highest = Math.max(highest, start + sum - getMaxAllowed(allowedAt));
-  }
-  return highest - allowance - getCapacity(rule);
 }
