@@ -75,6 +75,7 @@ export const FEATURES = {
   mode: "an edit switched between shadow and enforce",
   on_failure: "an edit changed on_failure",
   block_for: "an edit added, changed or removed block_for",
+  central: "an edit removed or restored the local allowance and leases",
   limits: "an edit added a plan",
 } as const;
 
