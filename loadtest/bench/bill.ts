@@ -15,6 +15,7 @@ import {
   PLAIN_WITH_CLEANUP,
 } from "../../simulation/bill/limiters.ts";
 import { type Measurement, measureBill, measureLoss } from "../../simulation/bill/measure.ts";
+import { DAY } from "../../simulation/bill/traffic.ts";
 import { type BillWorkload, getBillWorkloads, LOSS_WORKLOADS } from "../../simulation/bill/workloads.ts";
 import { sum } from "../../simulation/tools/statistics.ts";
 import { buildBundle } from "../../simulation/virtual-platform/bundle.ts";
@@ -166,13 +167,17 @@ function checkHubs({ name, onecount: { hubs } }: BillRow, { maxHubEvents }: Bill
 
 function checkFreePlan(
   { name, onecount }: BillRow,
-  { maxFreePlanShare: max }: BillWorkload,
+  { maxFreePlanShare: max, partOfDayMs = DAY }: BillWorkload,
 ): readonly Goal[] {
   if (max === undefined) {
     return [];
   }
   return Object.entries(getFreePlanShares(onecount.total)).map(([allowance, share]) =>
-    atMost(`${name}: a share of at most ${max} of the Free plan's ${allowance}`, share, max),
+    atMost(
+      `${name}: a share of at most ${max} of the Free plan's ${allowance}`,
+      (share * DAY) / partOfDayMs,
+      max,
+    ),
   );
 }
 

@@ -33,6 +33,13 @@ export const SELECTED_CLIENT = { rule: "main", key: "10.255.255.255" };
 /** The Bans view shows this many rows of each list. */
 const LIST_ROWS_SHOWN = 100;
 
+/**
+ * Building the page's model for 2,000 bans in each of a day's 86,400 seconds takes minutes. Once the page's data has not
+ * changed for this long, only an expiry can make a status due, so the model is built this rarely. That delays such a read,
+ * and omits none.
+ */
+const UNCHANGED_MS = 10_000;
+
 /** Sends an authorized request to a route of the HTTP API, such as `live`. With a body, it is a `POST`. */
 type CallApi = (route: string, body?: object) => Promise<Response>;
 
@@ -49,6 +56,8 @@ export class VirtualDashboard {
   readonly #get: CallApi;
   readonly #view: OpenView;
   readonly #openedAt: number;
+  #changedAt = 0;
+  #modelBuiltAt = 0;
 
   constructor(get: CallApi, now: () => number, view: OpenView = "overview") {
     this.#get = get;
@@ -58,7 +67,9 @@ export class VirtualDashboard {
       state: this.state,
       query: (params) => this.#query(params),
       now,
-      onUpdate: () => undefined,
+      onUpdate: () => {
+        this.#changedAt = now();
+      },
       setTimeout: (run) => run(),
     };
     this.#history = new HistoryLoader(options);
@@ -100,7 +111,12 @@ export class VirtualDashboard {
     if (this.#view === "past") {
       this.#history.getCellsAt({ at: floorTime(this.#openedAt, HOUR_MS) - HOUR_MS, lengthMs: HOUR_MS });
     }
-    this.#refreshStatuses();
+
+    const now = this.#now();
+    if (now - this.#changedAt < UNCHANGED_MS || now - this.#modelBuiltAt >= UNCHANGED_MS) {
+      this.#modelBuiltAt = now;
+      this.#refreshStatuses();
+    }
   }
 
   #refreshStatuses(): void {
@@ -142,6 +158,9 @@ export class VirtualDashboard {
   }
 
   #onMessage(message: LiveMessage): void {
+    if (message.kind !== "beat") {
+      this.#changedAt = this.#now();
+    }
     applyMessage(this.state, message);
     this.ruleTraffic.onMessage(message);
     this.#history.refreshIfDue();
