@@ -96,7 +96,7 @@ function moveAutomaticBans(kv: Kv): void {
  */
 function addNetworkList(kv: Kv, now: EpochMs): void {
   const [first] = kv.list<NetworkRow>({ prefix: NETWORK_PREFIX, limit: 1 });
-  if (first === undefined || first[1].list !== undefined) {
+  if (first === undefined || (first[1].list ?? first[1].changes) !== undefined) {
     return;
   }
 

@@ -66,7 +66,7 @@ function addBans(count: number, batchSize: number): Times {
   const hub = measureCpuMs(() => {
     for (let start = 0; start < count; start += batchSize) {
       const now = epochMs(START + start);
-      const { id } = store.list;
+      const id = store.listId;
       const commands = Array.from({ length: batchSize }, (_, index) => createBan(start + index, now));
       const { results } = store.execute(commands, String(start), now);
       store.evictSurplus(now);

@@ -1,6 +1,6 @@
 /**
  * The rows in which a hub stores the banned networks: `network-bans`, `network-bans:1` and so on. The first row holds the
- * list for isolates, so every change writes it. New bans therefore go there too, and move to another row in groups.
+ * list for isolates or its latest changes (`isolate-list.ts`), so every change writes it. New bans therefore go there too, and move to another row in groups.
  */
 import { getGroupName, type ListedGroup } from "../../../shared/protocol/groups.ts";
 import type { NetworkBan, NetworkList } from "../../../shared/protocol/network-bans.ts";
@@ -12,7 +12,7 @@ export const NETWORK_PREFIX = "network-bans";
 /** A full row has about 250 KB, and 1 MB with the longest reasons and names. */
 const BANS_PER_ROW = 1_000;
 
-/** A larger number would make every write slower. The list takes up to 1 MB of the row's 2 MB. */
+/** A larger number would make every write slower. */
 const FIRST_ROW_BANS = 250;
 
 export interface StoredBan extends NetworkBan {
@@ -28,6 +28,8 @@ export interface NetworkRow {
   readonly bans: readonly StoredBan[];
   /** Only in the first row: the bans of all rows. */
   readonly list?: NetworkList;
+  /** Replaces a long `list`. Version 0.10.0 would take it for the whole list under that name. */
+  readonly changes?: NetworkList;
   /** Only in the first row: the groups of those bans. Version 0.10.0 does not write it. */
   readonly groups?: readonly ListedGroup[];
 }
@@ -59,7 +61,7 @@ export class NetworkRows {
   /** Reads only the first row. */
   readList(): NetworkList {
     const [first] = this.#kv.list<NetworkRow>({ prefix: NETWORK_PREFIX, limit: 1 });
-    this.#list = first?.[1].list ?? { id: "", bans: [] };
+    this.#list = first?.[1].list ?? first?.[1].changes ?? { id: "", bans: [] };
     this.#groups ??= first === undefined ? [] : first[1].groups;
     return this.#list;
   }
@@ -130,14 +132,12 @@ export class NetworkRows {
       this.#shrinkFirstRow();
     }
 
+    const listFields = { ...(list.isPartial ? { changes: list } : { list }), groups: this.#groups ?? [] };
     for (const name of this.#changedRows) {
       const bans = [...(this.#rows.get(name) ?? [])];
       const hasList = name === NETWORK_PREFIX && !isEmpty;
       if (hasList || bans.length > 0) {
-        this.#kv.put(name, {
-          bans,
-          ...(hasList && { list, groups: this.#groups ?? [] }),
-        } satisfies NetworkRow);
+        this.#kv.put(name, { bans, ...(hasList && listFields) } satisfies NetworkRow);
       } else if (this.#rows.delete(name)) {
         this.#kv.delete(name);
       }

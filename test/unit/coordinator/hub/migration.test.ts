@@ -72,7 +72,7 @@ const createNetworkBan = (number: number, until: number, revision = 1) => ({
 });
 
 function readNetworks(kv: Kv) {
-  const { id, tables } = new NetworkStore({ kv }).list;
+  const { id, tables } = new NetworkStore({ kv }).getChanges("");
   return { hasId: id !== "", tables, bans: new NetworkRows(kv).readBans() };
 }
 
