@@ -9,6 +9,9 @@ const RECOUNT_MS = 5_000;
 /** The hub sends connected isolates an interval that has grown by this factor. They get any other when they reconnect. */
 const GROWTH_MAX = 1.25;
 
+/** A new connection, and the one that it replaces. */
+const SPARSE_CONNECTIONS = 2;
+
 export class ConnectionCount {
   readonly #count: () => number;
   #value = 0;
@@ -23,6 +26,14 @@ export class ConnectionCount {
 
   get value(): number {
     return this.#value;
+  }
+
+  /**
+   * True if the newest connection may soon be the only one. The hub writes its metrics when its last connection closes,
+   * and that row costs as much as six connections. The isolate therefore opens its next connection early.
+   */
+  get isSparse(): boolean {
+    return this.#value <= SPARSE_CONNECTIONS;
   }
 
   get reportIntervalMs(): DurationMs {

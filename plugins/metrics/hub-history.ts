@@ -9,7 +9,8 @@
  *    changes            manual changes
  *
  * The latest minutes are stored in the same row as the reports that they were built from, so nothing is lost or
- * counted twice. They then go into a ring of rows together, so a busy day needs no more rows than a quiet one.
+ * counted twice. They then go into a ring of rows together, so a busy day needs no more rows than a quiet one. The
+ * latest denial periods wait there too.
  */
 
 import * as v from "valibot";
@@ -33,6 +34,8 @@ import {
   type DenialPeriod,
   DenialPeriods,
   denialPeriodSchema,
+  hasLapsed,
+  type StoredDenialPeriod,
   toDenialPeriodView,
 } from "./logic/denial-periods.ts";
 import { hasEndedEarly, LIMITED_FOR, LimitedClientSet } from "./logic/limited-client-set.ts";
@@ -60,6 +63,9 @@ export const ACTIVE_CHANGES_MAX = 1_024;
 /** The completed minutes stay with the reports until their hour ends, or until they have this size. */
 const RECENT_MINUTES_BYTES = 8_000;
 
+/** At most this many ended denial periods stay with the reports. */
+export const RECENT_PERIODS_MAX = 16;
+
 /** The spans of one hour or day. `number` counts those hours or days since the Unix epoch. */
 interface SpansRow {
   readonly number: number;
@@ -73,6 +79,8 @@ const currentStateSchema = v.object({
   // Omitted if the row has only the current minute, which is the last one.
   spans: v.exactOptional(v.array(v.tuple([count, count, count, v.instance(Uint8Array)]))),
   open: v.array(denialPeriodSchema),
+  // The number of periods at the start of `open` that have ended. Version 0.10.0 ends them again.
+  ended: v.exactOptional(count),
   // Omitted if no client is limited.
   roster: v.exactOptional(limitedSetDeltaSchema),
 });
@@ -86,7 +94,7 @@ export class HubHistory {
   #minute = 0;
   /** Completed minutes and denial periods that are not in their own rows yet. */
   #completedMinutes: CountedSpan[] = [];
-  #endedPeriods: DenialPeriod[] = [];
+  #endedPeriods: StoredDenialPeriod[] = [];
   /** The number of the current row of denial periods. */
   #rowNumber: number | undefined;
 
@@ -100,7 +108,13 @@ export class HubHistory {
    */
   store(now: EpochMs): Uint8Array {
     this.#storeCompletedMinutes();
-    this.#storeEndedPeriods([...this.#endedPeriods.splice(0), ...this.denialPeriods.drainEnded(now)]);
+
+    this.#endedPeriods.push(...this.denialPeriods.drainEnded(now));
+    const open = this.denialPeriods.serializeOpen();
+    if (!canStayWithReports(this.#endedPeriods, open, now)) {
+      this.#storeEndedPeriods(this.#endedPeriods.splice(0));
+    }
+    const ended = this.#endedPeriods;
 
     const spans = [...this.#completedMinutes, this.#cells.toSpan(this.#minute * MINUTE_MS)];
     const [, , , cells] = sumSpans(spans, 0);
@@ -109,7 +123,8 @@ export class HubHistory {
       minute: this.#minute,
       cells,
       ...(spans.length > 1 && { spans }),
-      open: this.denialPeriods.serializeOpen(),
+      open: [...ended, ...open],
+      ...(ended.length > 0 && { ended: ended.length }),
       ...(roster.hashes.length > 0 && { roster }),
     });
   }
@@ -143,6 +158,7 @@ export class HubHistory {
     this.#minute = decoded.value.minute;
     this.#completedMinutes = decoded.value.spans ?? [];
     this.#cells.add(this.#completedMinutes.pop()?.[3] ?? decoded.value.cells);
+    this.#endedPeriods = decoded.value.open.splice(0, decoded.value.ended ?? 0);
     this.denialPeriods.restore(decoded.value.open);
     if (decoded.value.roster !== undefined) {
       this.limitedClients.merge(decoded.value.roster, now);
@@ -401,6 +417,20 @@ export class HubHistory {
   #getCurrentSpans(): readonly CountedSpan[] {
     return this.#cells.isEmpty ? [] : [this.#cells.toSpan(this.#minute * MINUTE_MS)];
   }
+}
+
+/** Version 0.10.0 reads these periods as open ones. It keeps one for each client, and ends only those that have lapsed. */
+function canStayWithReports(
+  ended: readonly DenialPeriod[],
+  open: readonly DenialPeriod[],
+  now: EpochMs,
+): boolean {
+  if (ended.length > RECENT_PERIODS_MAX || !ended.every((period) => hasLapsed(period, now))) {
+    return false;
+  }
+
+  const hashes = new Set(ended.map(({ hash }) => hash));
+  return hashes.size === ended.length && !open.some(({ hash }) => hashes.has(hash));
 }
 
 function sumSpans(spans: readonly CountedSpan[], at: number): CountedSpan {

@@ -9,7 +9,7 @@ const PARKED_BYTES_MAX = 12_000;
 const ENTRY_OVERHEAD_BYTES = 32;
 
 /** A deployment closes all connections and loses the parked reports, so they are written after this time. */
-export const PARKED_MAX: DurationMs = durationMs(120_000);
+export const PARKED_MAX: DurationMs = durationMs(60_000);
 
 export type ParkedReport = readonly [at: EpochMs, frame: Uint8Array];
 

@@ -78,6 +78,12 @@ export const WATCH_LEAD_MAX: DurationMs = durationMs(13_000);
 const LEAD_GAPS = 5;
 
 /**
+ * An isolate at a sparse hub opens its next connection early only up to this mean time between requests. Beyond it, that
+ * would add about as many connections as it saves rows, and the Free plan allows equally many of both.
+ */
+export const SPARSE_GAP_MAX: DurationMs = durationMs(9_000);
+
+/**
  * How long a rejection waits for the first frame, in an isolate that was not connected. A healthy hub is
  * faster.
  */
@@ -155,12 +161,12 @@ export class WatchSchedule {
   }
 
   /**
-   * Call this during a long connection if the isolate holds long leases. A request may then open the next
-   * connection earlier.
+   * Call this during a long connection if the isolate holds long leases, or if the hub has hardly any other connection.
+   * A request may then open the next connection earlier.
    */
-  advance(): void {
+  advance(gapMaxMs: number = Infinity): void {
     const leadMs = Math.min(WATCH_LEAD_MAX, Math.floor(LEAD_GAPS * this.#gapMs));
-    if (this.#nextAt === this.#until && this.#until !== NEVER) {
+    if (this.#nextAt === this.#until && this.#until !== NEVER && this.#gapMs <= gapMaxMs) {
       this.#nextAt = after(this.#until, durationMs(-leadMs));
     }
   }

@@ -101,6 +101,31 @@ describe("metrics", () => {
     expect(await countReported(site.startIsolate())).toBe(60);
   });
 
+  it("of a lone isolate with a request every 8 s take a row per minute, and not one per connection", async () => {
+    const { site, isolate } = await deployRule(HIGH_THRESHOLD);
+    for (let visit = 0; visit < 150; visit++) {
+      await isolate.fetch("/", { ip: `192.0.2.${visit}` });
+      await site.advance(8 * SECOND);
+    }
+    await site.advance(MINUTE);
+    isolate.evict();
+
+    expect(countHubRows(site)).toBeLessThan(24);
+    expect(await countReported(site.startIsolate())).toBe(150);
+  });
+
+  it("take no extra connections in a region whose isolates overlap anyway", async () => {
+    const { site } = await deployRule(HIGH_THRESHOLD);
+    const isolates = Array.from({ length: 8 }, () => site.startIsolate());
+    for (let second = 0; second < 640; second++) {
+      await isolates[second % 8]?.fetch("/", { ip: `192.0.2.${second % 250}` });
+      await site.advance(SECOND);
+    }
+
+    // Each isolate connects with every fourth request.
+    expect(site.platform.takeMeter().hub.connections).toBeLessThan(165);
+  });
+
   it("that a reset of the hub has lost are reported again, and count once", async () => {
     const { site, isolate } = await deployRule(HIGH_THRESHOLD);
     const other = site.startIsolate();

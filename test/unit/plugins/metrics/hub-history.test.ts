@@ -2,7 +2,12 @@
 
 import { describe, expect, it } from "vitest";
 import { HISTORY_RETENTION_MS, isChangeActive } from "../../../../coordinator/plugin-data/history-rows.ts";
-import { ACTIVE_CHANGES_MAX, CHANGES_MAX, HubHistory } from "../../../../plugins/metrics/hub-history.ts";
+import {
+  ACTIVE_CHANGES_MAX,
+  CHANGES_MAX,
+  HubHistory,
+  RECENT_PERIODS_MAX,
+} from "../../../../plugins/metrics/hub-history.ts";
 import { DENIAL_PERIOD_GAP, DenialTracker } from "../../../../plugins/metrics/logic/denials.ts";
 import { LimitedClientSet } from "../../../../plugins/metrics/logic/limited-client-set.ts";
 import { HOUR_MS, MINUTE_MS } from "../../../../plugins/metrics/logic/minutes.ts";
@@ -118,6 +123,51 @@ describe("a client's denial period", () => {
     deny(3);
     expect(listDenials(hub)).toEqual([{ key: "key=7", denied: 3, pops: { LHR: 3 } }]);
     expect(hub.history.getHistory(0, hub.now).episodes.map(({ denied }) => denied)).toEqual([7]);
+  });
+
+  /** Each client is rejected after the previous one's period has ended. The hub hibernates in between. */
+  function rejectInTurn(clients: readonly number[]): Hub {
+    const hub = new Hub(T0);
+    const isolate = new Isolate("a", "LHR");
+    for (const client of clients) {
+      hub.restart(later(hub.now, DENIAL_PERIOD_GAP));
+      isolate.request(client, true, hub.now);
+      hub.receive(isolate.report(hub.now));
+    }
+    hub.restart();
+    return hub;
+  }
+
+  const listEnded = (hub: Hub) => hub.history.getHistory(0, hub.now).episodes.map(({ key }) => key);
+
+  it("shares the row of the reports after its end, until enough periods have ended", () => {
+    const clients = Array.from({ length: RECENT_PERIODS_MAX + 2 }, (_, client) => client);
+    const [few, many] = [rejectInTurn(clients.slice(0, -1)), rejectInTurn(clients)];
+
+    expect([few, many].map(({ storage }) => storage.rows.has("episodes:0"))).toEqual([false, true]);
+    expect(listEnded(few)).toEqual(clients.slice(0, -2).map((client) => `key=${client}`));
+    expect(listEnded(many)).toEqual(clients.slice(0, -1).map((client) => `key=${client}`));
+  });
+
+  it("leaves that row before its client's next period, which version 0.10.0 would take for the same", () => {
+    const hub = rejectInTurn([1, 2, 1]);
+
+    expect(hub.storage.rows.get("episodes:0")).toHaveProperty("episodes.length", 2);
+    expect(listEnded(hub)).toEqual(["key=1", "key=2"]);
+  });
+
+  it("is erased from that row, and expires there", () => {
+    const hub = rejectInTurn([1, 2, 3]);
+    expect(hub.history.deleteClients(new Set([createHash(1)]))).toBe(1);
+    hub.store.storeNow(hub.now);
+    hub.restart();
+    expect(listEnded(hub)).toEqual(["key=2"]);
+
+    const idle = rejectInTurn([1, 2, 3]);
+    idle.restart(later(idle.now, HISTORY_RETENTION_MS));
+    expect(idle.deleteExpired()).toBe(false);
+    idle.restart();
+    expect(listEnded(idle)).toEqual([]);
   });
 });
 
