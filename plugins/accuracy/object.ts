@@ -6,7 +6,10 @@ import { after, epochMs, NEVER } from "../../shared/time.ts";
 import { AUDIT_RETENTION, AuditStore } from "./audit.ts";
 import type { AccuracyStats } from "./logic/messages.ts";
 
-/** The methods of an auditor, which measures the accuracy of one rule. */
+/**
+ * The RPC methods of an auditor: a `KeyOwner` that measures the accuracy of one rule instead of owning a key. The class
+ * passes each name in `platform/plugin-methods.ts` on to the plug-in's role. Isolates call `observe`, and the API `accuracy`.
+ */
 interface AuditorMethods {
   /**
    * Receives an isolate's observations. They are stored before this returns true, and duplicates count once.
@@ -33,6 +36,8 @@ function createAuditorRole({ ctx, alarm }: ObjectHost): PluginRole & AuditorMeth
       return isReadable;
     },
     accuracy: () => store.getStats(epochMs(Date.now())) ?? null,
+
+    // The object itself calls the next two, for `forget` and for its alarm. While it has data, the alarm is the auditor's.
     deleteClient: (tags) => tags.reduce((deleted, tag) => deleted + store.deleteClient(tag), 0),
     async handleAlarm() {
       const expiresAt = store.getExpiry();
