@@ -1,13 +1,13 @@
 /** A project that passes the real Biome or Prettier still passes after `init`. */
 import { spawnSync } from "node:child_process";
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
+import { existsSync, mkdirSync, readFileSync, symlinkSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, it } from "vitest";
 import { enterProject, type Files, write } from "../../temp-project.ts";
-import { init } from "./run-init.ts";
+import { createCachingInit, init } from "./run-init.ts";
 
-const BIN = fileURLToPath(new URL("../../../../node_modules/.bin", import.meta.url));
+const PACKAGES = fileURLToPath(new URL("../../../../node_modules", import.meta.url));
 
 const SETTINGS = { name: "shop", compatibility_date: "2026-10-06" };
 const HELLO = 'export default { fetch: () => new Response("hello") };';
@@ -175,9 +175,14 @@ const COPIES = Object.entries(PROJECTS).flatMap(([name, { setups, ...project }])
   setups.map((runs) => ({ ...project, runs, folder: [name, ...runs].join("_").replace(/[^\w-]/g, "") })),
 );
 
+function install(name: string): void {
+  mkdirSync(dirname(join("node_modules", name)), { recursive: true });
+  symlinkSync(join(PACKAGES, name), join("node_modules", name), "junction");
+}
+
 function runTool(command: string): { status: number | null; output: string } {
   const [program = "", ...args] = command.split(" ");
-  const { status, stdout, stderr } = spawnSync(join(BIN, program), args, { encoding: "utf8" });
+  const { status, stdout, stderr } = spawnSync(join(PACKAGES, ".bin", program), args, { encoding: "utf8" });
   return { status, output: stdout + stderr };
 }
 
@@ -192,6 +197,8 @@ it.each([
   "every setup passes $tool with its defaults",
   async ({ tool, fix, check }) => {
     enterProject();
+    install(tool);
+    const init = createCachingInit();
     const root = process.cwd();
     for (const { folder, files, packages } of COPIES) {
       const scripts = { dev: "vite" };
@@ -220,12 +227,69 @@ it.each([
   300_000,
 );
 
-it("keeps to a line width that the project has configured", async () => {
+const [BIOME, PRETTIER] = ["@biomejs/biome", "prettier"];
+const LIMITER = "limiter/index.js";
+const read = (file: string): string => readFileSync(file, "utf8");
+
+function enterWorker(tools: readonly string[], files: Files = {}): void {
   enterProject();
-  write({ ...withMain(HELLO).files, ".prettierrc": { printWidth: 140, useTabs: true } });
+  const devDependencies = Object.fromEntries(tools.map((tool) => [tool, "*"]));
+  write({ ...withMain(HELLO).files, "package.json": { name: "shop", devDependencies }, ...files });
+}
+
+it("follows the project's settings, also if it uses Biome only as a linter", async () => {
+  enterWorker([BIOME, PRETTIER], {
+    "biome.json": { formatter: { enabled: false } },
+    ".prettierrc": { printWidth: 140, useTabs: true, bracketSpacing: false },
+  });
+  install(BIOME);
+  install(PRETTIER);
   runTool("prettier --write .");
 
-  await init("--no-verify", "--service", "--dashboard");
-  expect(readFileSync("limiter/index.js", "utf8")).toContain("{ status: 404 }) }, []);");
+  const { stderr } = await init("--no-verify", "--service", "--dashboard");
+  expect(stderr).not.toContain("could not format");
+  expect(read(LIMITER)).toContain("{status: 404})}, []);");
   expect(runTool("prettier --check .")).toMatchObject({ status: 0 });
+});
+
+it.each([
+  { tool: BIOME, files: { "biome.json": { javascript: { formatter: { quoteStyle: "single" } } } } },
+  { tool: PRETTIER, files: { ".prettierrc": { singleQuote: true } } },
+])(
+  "$tool formats the preview without writing, and leaves an unformatted file's lines alone",
+  async ({ tool, files }) => {
+    enterWorker([tool], files);
+    install(tool);
+
+    expect((await init("--service", "--dry-run")).stdout).toContain("from 'onecount';");
+    expect([existsSync("limiter"), read("src/index.ts")]).toEqual([false, HELLO]);
+
+    await init("--no-verify", "--service");
+    expect(read("src/index.ts")).toContain('new Response("hello")');
+  },
+);
+
+it("Prettier does not format a file that the project ignores", async () => {
+  enterWorker([PRETTIER], { ".prettierrc": { singleQuote: true }, ".prettierignore": "limiter" });
+  install(PRETTIER);
+
+  expect((await init("--no-verify", "--service")).stderr).not.toContain("could not format");
+  expect(read(LIMITER)).toContain('from "onecount";');
+});
+
+const FAKE_BIOME = "node_modules/@biomejs/biome/bin/biome";
+
+it.each<[string, string, Files]>([
+  ["exits with an error", "Biome could not format", { [FAKE_BIOME]: "process.exit(1);" }],
+  ["prints half of a file", "it changed more than the layout", { [FAKE_BIOME]: 'console.log("import");' }],
+  ["is not installed", "Cannot find module", {}],
+])("if the formatter %s, init writes the unformatted changes and says so", async (_how, note, files) => {
+  enterWorker([]);
+  await init("--no-verify", "--service");
+  const unformatted = [LIMITER, "src/index.ts", "wrangler.jsonc"].map(read);
+
+  enterWorker([BIOME], files);
+  const { status, stderr } = await init("--no-verify", "--service");
+  expect([status, stderr]).toEqual([0, expect.stringContaining(note)]);
+  expect([LIMITER, "src/index.ts", "wrangler.jsonc"].map(read)).toEqual(unformatted);
 });

@@ -1,5 +1,6 @@
 import childProcess, { type SpawnSyncOptions } from "node:child_process";
 import { syncBuiltinESMExports } from "node:module";
+import { basename } from "node:path";
 import { findUp } from "../../../../cli/config/manifest.ts";
 import { init as command } from "../../../../cli/init/command.ts";
 import { CommandOutput } from "../../temp-project.ts";
@@ -18,9 +19,26 @@ function setSpawnSync(replacement: typeof spawnUnlessKnown): void {
 }
 
 /** Runs `onecount init` in the current folder. */
-export async function init(...args: string[]): Promise<CommandOutput> {
+export const init = (...args: string[]): Promise<CommandOutput> => initWith(spawnUnlessKnown, args);
+
+/** Returns an `init` for projects that have the same settings. It starts Biome only once for each text. */
+export function createCachingInit(): typeof init {
+  const results = new Map<string, object>();
+  const spawnOnce: typeof spawnUnlessKnown = (program, args, options) => {
+    if (!args[0]?.endsWith("biome")) {
+      return spawnUnlessKnown(program, args, options);
+    }
+    const key = `${basename(args.at(-1) ?? "")} ${options.input}`;
+    const result = results.get(key) ?? spawnSync(program, args, options);
+    results.set(key, result);
+    return result;
+  };
+  return (...args) => initWith(spawnOnce, args);
+}
+
+async function initWith(spawn: typeof spawnUnlessKnown, args: string[]): Promise<CommandOutput> {
   const output = new CommandOutput();
-  setSpawnSync(spawnUnlessKnown);
+  setSpawnSync(spawn);
   try {
     return output.finish(await command(args, "onecount init"));
   } catch (error) {
