@@ -1,16 +1,12 @@
-/**
- * Parses dates in API calls. `Date.parse` alone guesses: it reads `01.12.2026` as 12 January, and
- * `2026-02-31` as 3 March.
- */
+/** Parses dates in API calls. */
 
 import { toUnixTime } from "../../shared/calendar.ts";
+import { parseIsoDate } from "../../shared/iso-date.ts";
 
 export const DATE_FORMAT =
   "an existing date as YYYY-MM-DD (2026-12-01), a time in ISO 8601 (2026-12-01T10:00:00Z), or Unix time in milliseconds";
 
-/** A year, a month, a day, or a day with a time and an optional UTC offset. */
-const ISO_8601 =
-  /^(\d{4})(?:-(\d\d)(?:-(\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?)(Z|[+-]\d\d(?::?\d\d)?)?)?)?)?$/i;
+const YEAR_OR_MONTH = /^\d{4}(?:-\d\d)?$/;
 
 /** Other lengths are more likely seconds, microseconds, or a date without separators, as is `202612011000`. */
 const UNIX_MS = /^(?:0|\d{13}|(?!20)\d{12})$/;
@@ -23,18 +19,11 @@ export function parseDate(text: string, timeZone?: string): number | undefined {
   if (UNIX_MS.test(text)) {
     return Number(text);
   }
-  const ms = ISO_8601.test(text) ? parseIso(text, timeZone) : parseHttpDate(text);
-  return ms >= 0 ? ms : undefined;
-}
 
-function parseIso(text: string, timeZone: string | undefined): number {
-  const [, year, month = "01", day = "01", time = "00:00", zone] = ISO_8601.exec(text) ?? [];
-  const date = `${year}-${month}-${day}`;
-  const exists = new Date(date).getUTCDate() === Number(day);
-  // PostgreSQL omits the minutes of an offset.
-  const offset = zone?.length === 3 ? `${zone}:00` : (zone?.toUpperCase() ?? "Z");
-  const ms = exists ? Date.parse(`${date}T${time}${offset}`) : Number.NaN;
-  return zone === undefined && timeZone !== undefined && ms >= 0 ? toUnixTime(timeZone, ms) : ms;
+  const { time, isLocal } = parseIsoDate(YEAR_OR_MONTH.test(text) ? `${text}-01-01`.slice(0, 10) : text);
+  const zoned = isLocal && timeZone !== undefined && time >= 0 ? toUnixTime(timeZone, time) : time;
+  const ms = Number.isNaN(time) ? parseHttpDate(text) : zoned;
+  return ms >= 0 ? ms : undefined;
 }
 
 /** Accepts exactly the format of `toUTCString`: `Tue, 01 Dec 2026 10:00:00 GMT`. */

@@ -2,6 +2,7 @@
  * Parses a client's anchor: a date on which one of its calendar windows starts, such as the day of its subscription.
  */
 import { type Calendar, type ClientCalendar, getUtcOffset } from "../calendar.ts";
+import { parseIsoDate } from "../iso-date.ts";
 
 /** A `Date`, Unix time in milliseconds, or an ISO 8601 date with an optional time. */
 export type Anchor = Date | number | string;
@@ -13,25 +14,16 @@ export const EXPECTED_ANCHOR =
 const ANCHOR_MIN = Date.UTC(1980);
 const ANCHOR_END = Date.UTC(2200);
 
-/** SQL databases put a space before the time, and PostgreSQL omits the minutes of an offset. */
-const ISO_DATE =
-  /^((\d{4})-(\d\d)-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d{1,9})?)?)(Z|([+-]\d\d)(?::?(\d\d))?)?)?$/;
-
 /**
  * Returns the calendar of a client with this anchor, or `undefined` if the anchor is invalid. A string
  * without `Z` or an offset is a local time in the calendar's zone.
  */
 export function parseAnchor(value: unknown, { unit, timeZone }: Calendar): ClientCalendar | undefined {
-  let time = value instanceof Date || typeof value === "number" ? Math.floor(Number(value)) : Number.NaN;
-  const [, date, year, month, clock = "00:00", offset, hours, minutes = "00"] =
-    (typeof value === "string" && ISO_DATE.exec(value)) || [];
-  // `Date.parse` moves 31 February into March.
-  if (date !== undefined && Date.parse(date) < Date.UTC(Number(year), Number(month))) {
-    time = Date.parse(`${date}T${clock}${hours ? `${hours}:${minutes}` : "Z"}`);
-  }
+  const instant = value instanceof Date || typeof value === "number" ? Math.floor(Number(value)) : Number.NaN;
+  const { time, isLocal } =
+    typeof value === "string" ? parseIsoDate(value) : { time: instant, isLocal: false };
   if (!(time >= ANCHOR_MIN && time < ANCHOR_END)) {
     return undefined;
   }
-  const isLocal = date !== undefined && offset === undefined;
   return { unit, timeZone, anchor: isLocal ? time : time + getUtcOffset(timeZone, time) };
 }

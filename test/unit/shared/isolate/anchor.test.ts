@@ -169,7 +169,12 @@ describe("an anchor", () => {
     const instant = "2026-07-30T22:00:00Z";
     const forms = [new Date(instant), Date.parse(instant) + 0.5, instant, "2026-07-30T18:00:00.000000-04:00"];
     // PostgreSQL prints the first offset, and `strftime` the second.
-    forms.push("2026-07-30 22:00:00+00", "2026-07-31T03:30:00+0530", "2026-07-30 18:00-04");
+    forms.push(
+      "2026-07-30 22:00:00+00",
+      "2026-07-31T03:30:00+0530",
+      "2026-07-30 18:00-04",
+      "2026-07-30t22:00z",
+    );
     for (const form of [...forms, "2026-07-31", "2026-07-31T00:00", "2026-07-31 00:00:00"]) {
       expect(parse(form), String(form)).toBe(Date.UTC(2026, 6, 31));
     }
