@@ -1,5 +1,6 @@
 /** The versions of Wrangler that Onecount needs, and the versions that a project has. */
 
+import semver from "semver";
 import { findInstalledPackage, readManifest } from "./manifest.ts";
 import { VITE_PLUGIN } from "./vite.ts";
 import { findCfConfig } from "./wrangler-files.ts";
@@ -61,12 +62,9 @@ export function detectWranglerFeatures(folder: string): WranglerFeatures {
   };
 }
 
-/** Compares the major and minor versions. */
-export function isAtLeast(version: string, minimum: string): boolean {
-  const [major = 0, minor = 0] = version.split(".").map(Number);
-  const [minMajor = 0, minMinor = 0] = minimum.split(".").map(Number);
-  return major > minMajor || (major === minMajor && minor >= minMinor);
-}
+/** A prerelease counts as its release. */
+export const isAtLeast = (version: string, minimum: string): boolean =>
+  semver.satisfies(semver.coerce(version) ?? "0.0.0", `>=${minimum}`);
 
 /** Returns the Wrangler version that the project has installed, or `undefined` if there is none. */
 export function readWranglerVersion(folder: string): string | undefined {
@@ -110,12 +108,15 @@ export function listWranglerCopies(folder: string): readonly WranglerCopy[] {
   return [...installed, ...declared, ...bundled];
 }
 
-/** Understands exact versions, `^` and `~`. Any other range is assumed to give the latest version. */
-function parseRange(name: string, range: unknown): readonly WranglerCopy[] {
-  const [, operator, version, major, minor] = /^([\^~]?)((\d+)(?:\.(\d+))?\S*)$/.exec(String(range)) ?? [];
-  if (version === undefined) {
+/** A tag, a URL and a range without an upper bound are assumed to give the latest version. */
+function parseRange(name: string, declared: unknown): readonly WranglerCopy[] {
+  const range = semver.validRange(String(declared));
+  const oldest = range === null || semver.satisfies("9999.0.0", range) ? null : semver.minVersion(range);
+  if (range === null || oldest === null) {
     return [];
   }
-  const newest = `${major}.${operator === "^" || minor === undefined ? Infinity : minor}`;
-  return [{ package: name, version, isTooOld: !isAtLeast(newest, MIN_WRANGLER) }];
+
+  const { version } = oldest;
+  const mayBeNewEnough = isAtLeast(version, MIN_WRANGLER) || semver.intersects(range, `>=${MIN_WRANGLER}`);
+  return [{ package: name, version, isTooOld: !mayBeNewEnough }];
 }

@@ -10,6 +10,7 @@
 import { closeSync, openSync, readSync, rmSync, unlinkSync, writeSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import TinyQueue from "tinyqueue";
 import { fail, getErrorMessage } from "../../../terminal/run.ts";
 import type { LogEntry } from "../../logs/entry.ts";
 import { EntryPacker } from "./packed.ts";
@@ -78,9 +79,9 @@ export class SortedLog {
     if (this.#run.length > 0) {
       this.#flushRun();
     }
-    const cursors = new CursorHeap(this.#runs.map(createCursor));
-    for (let cursor = cursors.first; cursor !== undefined; cursor = cursors.first) {
-      const { second } = cursors;
+    const cursors = new TinyQueue(this.#runs.map(createCursor), compareCursors);
+    for (let cursor = cursors.pop(); cursor !== undefined; cursor = cursors.pop()) {
+      const second = cursors.peek();
       // Usually no other run overlaps, so stay in this run without updating the heap.
       do {
         if (cursor.next === cursor.entries.length) {
@@ -88,8 +89,13 @@ export class SortedLog {
         }
         yield cursor.entries[cursor.next] as LogEntry;
         advance(cursor);
-      } while (cursor.at !== Number.POSITIVE_INFINITY && (second === undefined || isBefore(cursor, second)));
-      cursors.siftDown();
+      } while (
+        cursor.at !== Number.POSITIVE_INFINITY &&
+        (second === undefined || compareCursors(cursor, second) < 0)
+      );
+      if (cursor.at !== Number.POSITIVE_INFINITY) {
+        cursors.push(cursor);
+      }
     }
   }
 
@@ -181,56 +187,4 @@ function advance(cursor: Cursor): void {
   cursor.at = entry?.at ?? Number.POSITIVE_INFINITY;
 }
 
-const isBefore = (a: Cursor, b: Cursor): boolean => a.at < b.at || (a.at === b.at && a.run < b.run);
-
-/** A min-heap of the runs' cursors, ordered by their next entry. */
-class CursorHeap {
-  readonly #heap: Cursor[];
-
-  constructor(cursors: readonly Cursor[]) {
-    this.#heap = [...cursors].sort((a, b) => (isBefore(a, b) ? -1 : 1));
-  }
-
-  get first(): Cursor | undefined {
-    return this.#heap[0];
-  }
-
-  /** The cursor that comes after the first. */
-  get second(): Cursor | undefined {
-    const [, left, right] = this.#heap;
-    return left !== undefined && right !== undefined && isBefore(right, left) ? right : left;
-  }
-
-  /**
-   * Restores the heap after the first cursor has advanced, and removes that cursor if it has reached its end.
-   */
-  siftDown(): void {
-    const heap = this.#heap;
-    const [first] = heap as [Cursor];
-    if (first.at === Number.POSITIVE_INFINITY) {
-      const last = heap.pop() as Cursor;
-      if (heap.length === 0) {
-        return;
-      }
-      heap[0] = last;
-    }
-    const cursor = heap[0] as Cursor;
-    for (let index = 0; ; ) {
-      let child = 2 * index + 1;
-      const [left, right] = [heap[child], heap[child + 1]];
-      if (left === undefined) {
-        break;
-      }
-      if (right !== undefined && isBefore(right, left)) {
-        child += 1;
-      }
-      const smaller = heap[child] as Cursor;
-      if (!isBefore(smaller, cursor)) {
-        break;
-      }
-      heap[index] = smaller;
-      heap[child] = cursor;
-      index = child;
-    }
-  }
-}
+const compareCursors = (a: Cursor, b: Cursor): number => a.at - b.at || a.run - b.run;

@@ -2,12 +2,15 @@
  * Renders a timeline as an SVG chart, with allowed requests above the axis and rejected requests below it.
  */
 
+import { html } from "hono/html";
 import { formatDuration } from "../../../../shared/time.ts";
 import { formatNumber } from "../../../terminal/columns.ts";
 import { formatTimestamp } from "./format.ts";
-import { type Html, html } from "./html.ts";
 import type { TimelineCounts } from "./report.ts";
 import type { TimeAxis } from "./timeline.ts";
+
+/** Markup. A template escapes every other value. */
+export type Html = ReturnType<typeof html>;
 
 const BAR = 4;
 const GAP = 1;

@@ -1,11 +1,12 @@
 /** Renders the report as one self-contained HTML page, which loads no scripts, fonts or images. */
 import { createHash } from "node:crypto";
+import { html, raw } from "hono/html";
 import { formatCount, formatNumber, formatShortDuration } from "../../../terminal/columns.ts";
 import { formatLogText } from "../../logs/display.ts";
 import { formatLineCounts } from "../../logs/summary.ts";
 import { buildProposalSections, formatPasteTitle } from "../../propose/format.ts";
 import type { Proposal } from "../../propose/proposal.ts";
-import { renderChart } from "./chart.ts";
+import { type Html, renderChart } from "./chart.ts";
 import {
   buildDenialLists,
   buildPathList,
@@ -18,7 +19,6 @@ import {
   formatVerdict,
   getCaveats,
 } from "./format.ts";
-import { EMPTY_HTML, Html, html } from "./html.ts";
 import { PAGE_STYLE } from "./page-style.ts";
 import type { ClientReport, ReplayReport, RequestCount, RuleReport } from "./report.ts";
 import type { TimeAxis } from "./timeline.ts";
@@ -33,7 +33,7 @@ const CONTENT_SECURITY_POLICY = [
 export function renderReportPage(report: ReplayReport): string {
   const { rules, log, slice, requests, clientCount, run, timeline } = report;
   const notes = getCaveats(report);
-  const { markup } = html`<!doctype html>
+  const page = html`<!doctype html>
 <html lang="en">
 <head>
 <meta charset="utf-8">
@@ -41,7 +41,7 @@ export function renderReportPage(report: ReplayReport): string {
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <meta name="referrer" content="no-referrer">
 <title>Rate limit replay</title>
-<style>${new Html(PAGE_STYLE)}</style>
+<style>${raw(PAGE_STYLE)}</style>
 </head>
 <body>
 <header>
@@ -51,13 +51,13 @@ export function renderReportPage(report: ReplayReport): string {
 </header>
 <main>
 ${[...rules].sort((a, b) => b.denied - a.denied).map((rule) => renderRuleSection(rule, timeline))}
-${notes.length === 0 ? EMPTY_HTML : html`<section><h2>Notes</h2><ul class="notes">${notes.map(renderNote)}</ul></section>`}
-${report.proposal === undefined ? EMPTY_HTML : renderProposalSections(report.proposal)}
+${notes.length === 0 ? "" : html`<section><h2>Notes</h2><ul class="notes">${notes.map(renderNote)}</ul></section>`}
+${report.proposal === undefined ? "" : renderProposalSections(report.proposal)}
 </main>
 </body>
 </html>
 `;
-  return markup;
+  return String(page);
 }
 
 function renderNote(note: string): Html {
@@ -69,11 +69,11 @@ const renderRuleSection = (rule: RuleReport, axis: TimeAxis): Html => html`<sect
 <h2>${rule.name}</h2>
 <p class="muted">${formatLimit(rule)} ${formatKeyScope(rule)}${rule.dormant === undefined ? "" : `; ${rule.dormant}`}</p>
 <p class="verdict${rule.denied > 0 ? " hit" : ""}">${capitalize(formatVerdict(rule))}</p>
-${rule.requests === 0 ? EMPTY_HTML : renderChart(rule.timeline, axis, `Rule ${rule.name}`)}
-${rule.requests === 0 ? EMPTY_HTML : html`<p class="key muted"><span>allowed</span><span class="denied">rejected</span></p>`}
-${rule.limits.length < 2 ? EMPTY_HTML : renderLimitsTable(rule)}
+${rule.requests === 0 ? "" : renderChart(rule.timeline, axis, `Rule ${rule.name}`)}
+${rule.requests === 0 ? "" : html`<p class="key muted"><span>allowed</span><span class="denied">rejected</span></p>`}
+${rule.limits.length < 2 ? "" : renderLimitsTable(rule)}
 ${renderClients("Rejected clients", rule.most, axis, ({ denied, requests }) => `${formatNumber(denied)} of ${formatCount(requests, "request")} rejected`)}
-${rule.deniedClients > rule.most.length ? html`<p class="muted">and ${formatCount(rule.deniedClients - rule.most.length, "other client")}</p>` : EMPTY_HTML}
+${rule.deniedClients > rule.most.length ? html`<p class="muted">and ${formatCount(rule.deniedClients - rule.most.length, "other client")}</p>` : ""}
 ${renderClients("Clients closest to the limit", rule.nearest, axis, (client) => `used ${formatPeakUsage(client, rule)}`)}
 </section>`;
 
@@ -84,7 +84,7 @@ ${items.map(({ head, lines }) => html`<li>${head}${lines.map((line) => html`<p c
 </ul></section>`,
   ),
   proposal.text === ""
-    ? EMPTY_HTML
+    ? html``
     : html`<section><h2>${formatPasteTitle(proposal)}</h2><pre>${proposal.text}</pre></section>`,
 ];
 
@@ -94,7 +94,7 @@ const renderLimitsTable = ({ limits }: RuleReport): Html => html`<h3>Other limit
 <table><thead><tr><th scope="col">limit</th><th scope="col">clients rejected</th><th scope="col">requests rejected</th></tr></thead><tbody>
 ${limits.map(
   (row) =>
-    html`<tr${row.own ? new Html(' class="own"') : EMPTY_HTML}><th scope="row">${formatLimit(row)}${row.own ? " (current)" : ""}</th><td>${formatNumber(row.deniedClients)}</td><td>${formatNumber(row.denied)} (${formatPercent(row.denied, row.requests)})</td></tr>`,
+    html`<tr${row.own ? raw(' class="own"') : ""}><th scope="row">${formatLimit(row)}${row.own ? " (current)" : ""}</th><td>${formatNumber(row.deniedClients)}</td><td>${formatNumber(row.denied)} (${formatPercent(row.denied, row.requests)})</td></tr>`,
 )}
 </tbody></table>`;
 
@@ -105,7 +105,7 @@ const renderClients = (
   formatSummary: (clientReport: ClientReport) => string,
 ): Html =>
   clientReports.length === 0
-    ? EMPTY_HTML
+    ? html``
     : html`<h3>${title}</h3>${clientReports.map((clientReport) => renderClient(clientReport, axis, formatSummary(clientReport)))}`;
 
 const renderClient = (clientReport: ClientReport, axis: TimeAxis, summary: string): Html => html`<details>
@@ -124,7 +124,7 @@ function renderActivity({ paths, pathCount, agents, denials }: ClientReport): re
     (list) => [
       html`<li class="muted">${capitalize(list.title)}</li>`,
       ...list.paths.map(renderItem),
-      list.others === "" ? EMPTY_HTML : html`<li><span></span>${list.others}</li>`,
+      list.others === "" ? html`` : html`<li><span></span>${list.others}</li>`,
     ],
   );
 }
