@@ -1,5 +1,7 @@
 import { escapeUnsafe, quote } from "../../../shared/quote.ts";
 
+const KEY_EFFECT = "such requests count by the rule's own key, which by default is the IP address";
+
 /** Logs the failures of one middleware's callbacks. Each is logged once, because it may recur on every request. */
 export class CallbackFaults {
   readonly #reported = new Set<string>();
@@ -10,7 +12,8 @@ export class CallbackFaults {
       return;
     }
     this.#reported.add(id);
-    console.error(escapeUnsafe(JSON.stringify({ event: "callback-fault", callback, problem })));
+    const effect = callback === "key" ? KEY_EFFECT : undefined;
+    console.error(escapeUnsafe(JSON.stringify({ event: "callback-fault", callback, problem, effect })));
   }
 
   reportThrow(callback: string, error: unknown): undefined {
