@@ -150,7 +150,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "an override scales the rounded burst of a limit from code",
-    seed: 520,
+    seed: 3_705,
     edits: [edit("protocol/limit.ts", "rule.burstRatio ?? ", "")],
     caughtBy: ["own-limit", "limit-no-false-rejections"],
     limits: "only",

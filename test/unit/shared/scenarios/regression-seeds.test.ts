@@ -71,7 +71,10 @@ const MAIN_WORLDS = [
 ] as const;
 
 const LIMIT_WORLDS = [
-  [520, "an override scales a bucket's burst from the rule, not from the rounded burst of a limit from code"],
+  [
+    3_705,
+    "an override scales a bucket's burst from the rule, not from the rounded burst of a limit from code",
+  ],
   [670, "an automatic ban records the mode of the request that caused it"],
   [807, "an isolate that only reports usage does not lift an automatic ban"],
   [1_337, "a new automatic ban may end at the same time as one that was lifted"],
