@@ -86,6 +86,8 @@ async function sendBursts(
   await client.drain();
 }
 
+/** A little over three round trips between the most distant POPs. */
+const PAGE_WAIT_MAX_MS = (10 / 3) * (getMarginMs({ pops: 4 }) / 2);
 const PAGE_LOADS = { size: 8, pauseMs: SECOND, waits: false };
 const PATTERNS = [
   ...[2, 12, 50].map((pauseMs) => ({ size: 1, pauseMs, waits: true })),
@@ -93,7 +95,7 @@ const PATTERNS = [
   PAGE_LOADS,
 ];
 
-describe.each(RULE_CASES)("$name", ({ rules, api = "middleware", draw, waitMaxMs = 500 }) => {
+describe.each(RULE_CASES)("$name", ({ rules, api = "middleware", draw, waitMaxMs = PAGE_WAIT_MAX_MS }) => {
   it("of sequential requests to one isolate, exactly those that fit are allowed", async () => {
     for (const limit of [5, 20]) {
       for (const pauseMs of isFull ? [0, 2, 5, 8, 12, 20, 40, 100, 300] : [0, 12, 300]) {
@@ -130,6 +132,9 @@ describe.each(RULE_CASES)("$name", ({ rules, api = "middleware", draw, waitMaxMs
   it("in page loads at four POPs, no request is falsely rejected or waits long", async () => {
     for (const run of listRuns(8)) {
       await runClient({ rules: rules(60), api, isolates: 4 }, run, async (client) => {
+        // A new isolate would also wait for its hub.
+        client.sendOtherTraffic();
+        await client.site.advance(SECOND);
         await sendBursts(client, 78, PAGE_LOADS, draw);
         expect(judgeRejections(client), `run ${run}`).toEqual([]);
         expect(Math.max(...client.exchanges.map(getWaitMs)), `run ${run}`).toBeLessThanOrEqual(waitMaxMs);

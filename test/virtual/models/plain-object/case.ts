@@ -125,7 +125,7 @@ export const getRoundTripMs = (from: Place, to: Place): number =>
   Math.ceil(2 * getOneWayMs(from, to) + OBJECT_MS);
 
 /** Returns the margin for the network's delay: two round trips between the most distant POPs. In one POP it is 42 ms. */
-export function getMarginMs({ pops }: Setup): number {
+export function getMarginMs({ pops }: Pick<Setup, "pops">): number {
   const used = POPS.slice(0, pops);
   return 2 * Math.max(...used.flatMap((from) => used.map((to) => getRoundTripMs(from, to))));
 }
