@@ -23,7 +23,10 @@ it("bans a list of addresses, reports its bad lines by number, and can be repeat
     "2001:db8::/64",
     "203.0.113.999",
   ].join("\r\n");
-  const first = await worker.runCli(["import", "-", "--rule", "login", "--for", "30d"], list);
+  const first = await worker.runCli(
+    ["import", "-", "--rule", "login", "--for", "30d", "--skip-invalid"],
+    list,
+  );
   expect([first.code, first.stderr]).toEqual([1, ""]);
   expect(first.stdout.split("\n")).toEqual([
     expect.stringMatching(/^line 4: .*the form 198.51.100.0\/24$/),
@@ -40,7 +43,10 @@ it("bans a list of addresses, reports its bad lines by number, and can be repeat
 
   const entries = await worker.list("blocks", "rule=login");
   expect(entries).toHaveLength(4);
-  const second = await worker.runCli(["import", "-", "--rule", "login", "--for", "1h", "--json"], list);
+  const second = await worker.runCli(
+    ["import", "-", "--rule", "login", "--for", "1h", "--json", "--skip-invalid"],
+    list,
+  );
   expect(JSON.parse(second.stdout)).toMatchObject({
     imported: 4,
     failed: [{ line: 4 }, { line: 7 }, { line: 9 }],
@@ -51,7 +57,7 @@ it("bans a list of addresses, reports its bad lines by number, and can be repeat
 it("sets overrides from a spreadsheet, and groups the lines that have the same mistake", async () => {
   const csv =
     "Customer;Rule;Limit;Until\nacme;api;2;forever\nglobex;apy;5;7d\ninitech;apy;5;7d\nhooli;api;5;01.01.2020\n";
-  const { stdout } = await worker.runCli(["import", "-"], csv);
+  const { stdout } = await worker.runCli(["import", "-", "--skip-invalid"], csv);
   expect(stdout).toMatch(
     /^lines 3, 4: unknown rule "apy".*\n\n1 imported, 1 skipped because they have ended, 2 failed/,
   );

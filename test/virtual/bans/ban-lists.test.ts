@@ -365,7 +365,7 @@ describe("the CLI", () => {
     );
     const file = JSON.parse((await run("export --rule api")).stdout.replaceAll('"api"', '"copy"'));
     file.blocks.push({ rule: "copy", key: "a", until: "\u001b[2J" });
-    expect(await run("import FILE", JSON.stringify(file))).toEqual({
+    expect(await run("import FILE --skip-invalid", JSON.stringify(file))).toEqual({
       code: 1,
       stderr: "",
       stdout: expect.stringMatching(

@@ -44,3 +44,54 @@ it.each([
     allowed: { acme: 2, globex: 2 },
   });
 });
+
+const KEYS = "key,rule,limit\nacme,api,3\nglobex,api,4\n";
+
+it.each([
+  ["a line that the Worker refuses", `${KEYS}initech,apy,5\n`, 'line 4: unknown rule "apy"'],
+  ["a line without a key", `${KEYS},api,5\n`, "line 4: has no key"],
+  ["a summary row", `${KEYS}Total,,7\n`, "line 4: looks like a summary row"],
+  [
+    "a bad line in a later batch",
+    `${KEYS}${"hooli,api,5\n".repeat(150)}initech,apy,5\n`,
+    "line 154: unknown rule",
+  ],
+  [
+    "a bad entry in a JSON object",
+    JSON.stringify({
+      overrides: [
+        { key: "acme", limit: 3 },
+        { key: "globex", limit: 4 },
+        { key: "initech", limit: -1 },
+      ],
+    }),
+    "overrides[2]: limit: expected",
+  ],
+])("changes nothing because of %s, unless it may be skipped", async (_, sheet, cause) => {
+  const stopped = await importSheet(sheet, []);
+  expect(stopped).toEqual({
+    code: 1,
+    output: expect.stringContaining(cause),
+    allowed: { acme: 2, globex: 2 },
+  });
+  expect(stopped.output).toMatch(/Nothing was changed.*--skip-invalid/);
+
+  expect(await importSheet(sheet, ["--skip-invalid"])).toEqual({
+    code: 1,
+    output: expect.stringContaining(cause),
+    allowed: { acme: 3, globex: 4 },
+  });
+});
+
+it("imports the other entries of an export that has one of a removed rule", async () => {
+  const hash = "0".repeat(32);
+  const overrides = [
+    { rule: "removed", key: "globex", hash, limit: 4 },
+    { rule: "api", key: "header:x-api-key=acme", hash, limit: 3 },
+  ];
+  expect(await importSheet(JSON.stringify({ overrides }), [])).toEqual({
+    code: 1,
+    output: expect.stringContaining('overrides[0]: unknown rule "removed"'),
+    allowed: { acme: 3, globex: 2 },
+  });
+});

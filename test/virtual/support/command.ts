@@ -22,8 +22,13 @@ async function loadCommand(name: string | undefined) {
   return (await import("../../../cli/operate/commands.ts")).OPERATOR_COMMANDS[name];
 }
 
-export async function runCommand([name, ...args]: readonly string[], { url, token, fetch }: Target) {
-  const command = await loadCommand(name);
+/** @param load returns the command, such as that of an earlier release */
+export async function runCommand(
+  [name, ...args]: readonly string[],
+  { url, token, fetch }: Target,
+  load = loadCommand,
+) {
+  const command = await load(name);
   const result = { code: 0, stdout: "", stderr: "" };
   const write = (stream: "stdout" | "stderr", text: unknown): boolean => {
     result[stream] += text;
