@@ -14,6 +14,7 @@ export const HUB_PLUGIN_METHODS = {
   changed: { plugin: "api", isRetried: false, isAsync: true },
   replaced: { plugin: "api", isRetried: true },
   busiest: { plugin: "api", isRetried: true, isAsync: true },
+  listManualChanges: { plugin: "api", isRetried: true },
   story: { plugin: "api", isRetried: true },
   claims: { plugin: "api", isRetried: true },
   usage: { plugin: "usage", isRetried: false, isAsync: true },

@@ -20,11 +20,11 @@ interface Offer {
 }
 
 export class Handover implements UsageHandover {
-  readonly #usageKey: string;
+  readonly usageKey: string;
   #offer: Offer | undefined;
 
   constructor(usageKey: string) {
-    this.#usageKey = usageKey;
+    this.usageKey = usageKey;
   }
 
   getFields(seq: number, isOnce: boolean): Pick<LeaseRequest, "usageKey" | "usageSpent"> {
@@ -35,7 +35,7 @@ export class Handover implements UsageHandover {
       return { usageSpent: [offer.seq, offer.spent] };
     }
     this.#offer = isOnce ? { seq, recorded: undefined, spent: 0, isOpen: true } : undefined;
-    return isOnce ? { usageKey: this.#usageKey } : {};
+    return isOnce ? { usageKey: this.usageKey } : {};
   }
 
   onGrant(seq: number, recorded: number): void {

@@ -213,11 +213,6 @@ describeInBrowser("the controls of the local cluster", () => {
     await waitForText(page.locator("#faults"), /^Restarted/);
     await send();
     await waitForText(getFact(page, "Epoch"), /^[2-9]$/);
-
-    // The timeline learns of the restart from the owner's next announcement. Reaching the limit causes one.
-    for (let request = 0; request < 6; request += 1) {
-      await Promise.all([page.waitForResponse("**/api/send"), getBadge(page, "TYO").click()]);
-    }
     await page.waitForSelector("#events .moved");
     expect(problems).toEqual([]);
   });

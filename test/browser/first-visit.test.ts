@@ -1,6 +1,6 @@
 /** The dashboard of a Worker with the default settings. */
 import type { Page } from "playwright-core";
-import { afterAll, afterEach, beforeAll, expect, it } from "vitest";
+import { afterAll, afterEach, beforeAll, expect, it, onTestFinished } from "vitest";
 import { closePages, describeInBrowser, openPage, useBrowser } from "./browser.ts";
 import { act, getClientRows, getFact, goTo, waitForText } from "./dashboard.ts";
 import { type DeployedWorker, startDeployedWorker } from "./deployed-worker.ts";
@@ -25,6 +25,19 @@ async function logIn(page: Page): Promise<void> {
 }
 
 describeInBrowser("on a first visit", () => {
+  it.each([
+    ["beside valid ones", RULES],
+    ["that is the only one", {}],
+  ])("an invalid rule %s is reported with its mistake", async (_, valid) => {
+    const rules = { ...valid, login: { match: { path: "/login" }, window: "1m" } };
+    const broken = await startDeployedWorker(TOKEN, { RULES: rules });
+    onTestFinished(() => broken.stop());
+
+    const { page } = await openPage(`${broken.url}/_onecount/live/`);
+    await logIn(page);
+    await waitForText(page.locator("main .callout"), /rule "login", limit: expected/);
+  });
+
   it("a table of hashes names the setting that shows keys", async () => {
     const { page } = await openPage(`${worker.url}/_onecount/live/`);
     await logIn(page);

@@ -166,6 +166,7 @@ it("a built-in plug-in whose hooks throw does not let requests pass", async () =
     getUser: fail,
     add: fail,
     getUsageKey: fail,
+    findUsageKey: fail,
     record: fail,
     cut: fail,
     read: fail,

@@ -5,7 +5,6 @@
 
 import { isNetworkHash } from "../../../shared/protocol/network-bans.ts";
 import { parseNetwork } from "../../../shared/rules/lists/network.ts";
-import type { FoundBan } from "../../../shared/rules/lists/network-table.ts";
 import { isHashedSiteVersion, WHOLE_SITE } from "../../../shared/rules/lists/site-bans.ts";
 import type { RuleHandle } from "../../../worker/engine/rule-handle.ts";
 import { listRuleCalls } from "../../../worker/operations/bans/site-commands.ts";
@@ -20,10 +19,16 @@ import { Counter, lookUp } from "../../../worker/operations/counter.ts";
 import type { Claim } from "../../../worker/remote/results.ts";
 import type { HubsApi } from "../hubs-api.ts";
 import type { ClaimView } from "../logic/claim-view.ts";
-import { buildStatus, fetchReading, type Reading } from "./status-reader.ts";
+import { listAddressHints, listRecentNetworks } from "../logic/client-changes.ts";
+import { BanFinder, buildStatus, fetchReading, type Reading } from "./status-reader.ts";
 
 /** Bounds the calls of one list. A further client is shown as the hubs know it. */
 const OWNER_READS_MAX = 100;
+
+interface ListedClient {
+  readonly view: ClaimView;
+  readonly counter: Counter;
+}
 
 /**
  * The hubs' announcements can be outdated or missing: no owner announces a rule change, and an imported ban has no
@@ -31,43 +36,39 @@ const OWNER_READS_MAX = 100;
  */
 async function fetchReadings(
   scope: Scope,
-  views: readonly ClaimView[],
-  byVersion: ReadonlyMap<string, RuleHandle>,
+  clients: readonly ListedClient[],
 ): Promise<ReadonlyMap<string, Reading | undefined>> {
-  const counters = views.flatMap((view) => {
-    const handle = byVersion.get(view.ruleVersion);
-    return handle === undefined ? [] : { view, counter: toCounter(handle, view) };
-  });
   // The hubs know least about a listed or a rejected client.
-  const rank = ({ view, counter }: (typeof counters)[number]): number =>
+  const rank = ({ view, counter }: ListedClient): number =>
     view.penaltyUntil
       ? 1
       : 2 * Number(counter.handle.limiter.clients.listed.has(view.key)) +
         Number(view.rejectedAt !== undefined);
 
-  const chosen = counters.toSorted((a, b) => rank(b) - rank(a)).slice(0, OWNER_READS_MAX);
-  const read = async ({ counter }: (typeof counters)[number]) =>
+  const chosen = clients.toSorted((a, b) => rank(b) - rank(a)).slice(0, OWNER_READS_MAX);
+  const read = async ({ counter }: ListedClient) =>
     [counter.hash, await fetchReading(scope, counter, {}).catch(() => undefined)] as const;
   return new Map(await Promise.all(chosen.map(read)));
 }
 
 /** Prefers the readable key, by which the rule's lists and the banned networks can be checked. */
-function toCounter(handle: RuleHandle, { key, label }: ClaimView): Counter {
+function toCounter(handle: RuleHandle, { key, label }: Pick<ClaimView, "key" | "label">): Counter {
   const readable = label === undefined ? undefined : lookUp(handle, label);
   return readable?.hash === key ? readable : new Counter(handle, { key, byHash: true });
 }
 
-async function findBans(
-  { background }: Scope,
-  handle: RuleHandle,
-  view: ClaimView,
-): Promise<readonly FoundBan[]> {
-  const { networkBan } = view;
-  const bans = await toCounter(handle, view).findNetworkBans(background);
-  const applies = networkBan?.isSiteWide ? handle.limiter.siteBans.isEnforced : handle.isEnforced;
-  return networkBan && applies && !bans.some(({ network }) => network === networkBan.network)
-    ? [...bans, networkBan]
-    : bans;
+/** Returns a function that finds the bans of one of these counters, as the dashboard does. The limiters must have caught up. */
+async function prepareBanSearch(scope: Scope, hubs: HubsApi, counters: readonly Counter[]) {
+  const mayBeHidden = counters.some(({ byHash, handle }) => byHash && !handle.limiter.networks.isEmpty);
+  const changes = mayBeHidden ? await hubs.fetchManualChanges() : [];
+  const finder = new BanFinder(scope, counters, listRecentNetworks(changes, Date.now()));
+
+  return (counter: Counter, view: ClaimView | undefined): ReturnType<BanFinder["find"]> => {
+    const { limiter, isEnforced } = counter.handle;
+    const ban = view?.networkBan;
+    const applies = ban?.isSiteWide ? limiter.siteBans.isEnforced : isEnforced;
+    return finder.find(counter, listAddressHints(changes, counter.hash), ban && applies ? [ban] : []);
+  };
 }
 
 /** Lists the clients that are claimed, rejected or banned under these rules. */
@@ -86,15 +87,24 @@ export async function listClaims(
   const views = await hubs.fetchClaims(handles.map(({ rule }) => rule));
   const limiters = new Set(views.map(({ ruleVersion }) => byVersion.get(ruleVersion)?.limiter));
   await Promise.all(Array.from(limiters, (limiter) => limiter?.catchUp(scope.background)));
-  const readings = await fetchReadings(scope, views, byVersion);
-  const claims: Claim[] = [];
-  for (const view of views) {
+
+  const clients = views.flatMap((view) => {
     const handle = byVersion.get(view.ruleVersion);
-    if (handle === undefined) {
-      continue;
-    }
-    const { name, plan } = handle.rule;
-    const bans = await findBans(scope, handle, view);
+    return handle === undefined ? [] : { view, counter: toCounter(handle, view) };
+  });
+  const [readings, findBans] = await Promise.all([
+    fetchReadings(scope, clients),
+    prepareBanSearch(
+      scope,
+      hubs,
+      clients.map(({ counter }) => counter),
+    ),
+  ]);
+
+  const claims: Claim[] = [];
+  for (const { view, counter } of clients) {
+    const { name, plan } = counter.rule;
+    const { bans } = await findBans(counter, view);
     const reading = readings.get(view.key);
     const own = reading?.own ?? { bannedUntil: view.penaltyUntil, blockedUntil: view.fullUntil };
     const bannedUntil = Math.max(own.bannedUntil ?? 0, ...bans.map(({ until }) => until));
@@ -129,11 +139,14 @@ export async function addHiddenBans(
   // The command has taken effect, so it must not fail here.
   const views = await hubs.fetchClaims(handles.map(({ rule }) => rule)).catch(() => []);
   const view = views.find(({ key }) => key === call.key);
-  const handle = handles.find(({ rule }) => rule.version === view?.ruleVersion);
-  const bans = view && handle ? await findBans(scope, handle, view) : [];
-  if (handle === undefined || bans.length === 0) {
+  const handle = handles.find(({ rule }) => rule.version === view?.ruleVersion) ?? (handles[0] as RuleHandle);
+  const hashed = toCounter(handle, view ?? { key: call.key });
+  await handle.limiter.catchUp(scope.background);
+  const { bans } = await (await prepareBanSearch(scope, hubs, [hashed]))(hashed, view);
+  if (bans.length === 0) {
     return outcome;
   }
+
   const counters = outcome.counters.map(({ own, hash, counter }) => ({
     ...describeAccount(handle.rule, own, hash, undefined, bans),
     counter,

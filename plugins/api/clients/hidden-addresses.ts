@@ -4,7 +4,9 @@
  */
 import { parseTag } from "../../../shared/keys/key.ts";
 import { ClientAddress, IP_PREFIX } from "../../../shared/request/address.ts";
-import { parseNetwork } from "../../../shared/rules/lists/network.ts";
+import { formatPrefix, parseNetwork } from "../../../shared/rules/lists/network.ts";
+import { listRanges } from "../../../shared/rules/lists/network-table.ts";
+import { SITE_VERSION } from "../../../shared/rules/lists/site-bans.ts";
 import type { RuleHandle } from "../../../worker/engine/rule-handle.ts";
 import { type Counter, lookUp } from "../../../worker/operations/counter.ts";
 
@@ -12,6 +14,19 @@ import { type Counter, lookUp } from "../../../worker/operations/counter.ts";
 const HOST_BITS_MAX = 16;
 /** Bounds the CPU time of one search to a few milliseconds. */
 const ADDRESSES_MAX = 2 ** HOST_BITS_MAX + 4_096;
+
+/** Every read searches the bans that no hint names, so they get a smaller part: 64 networks of the size /24. */
+const UNHINTED_ADDRESSES_MAX = 16_384;
+const UNHINTED_NETWORKS_MAX = 256;
+
+/** Returns the banned networks that apply under a rule, unless there are too many. Bans from code and imports have no hints. */
+function listBannedNetworks({ limiter, rule }: RuleHandle): readonly string[] {
+  const tables = limiter.networks.merge();
+  const versions = limiter.rules.flatMap(({ name, version }) => (name === rule.name ? version : []));
+  return [...new Set([SITE_VERSION, ...versions, ...limiter.groups.listNetworkVersions(rule.name)])]
+    .flatMap((version) => listRanges(tables, version, UNHINTED_NETWORKS_MAX, Date.now()))
+    .map(formatPrefix);
+}
 
 /** Calls `visit` for each client of a network or a single address. Returns their number, or 0 if there are too many. */
 function visitClients(text: string, max: number, visit: (client: ClientAddress) => void): number {
@@ -34,7 +49,7 @@ function visitClients(text: string, max: number, visit: (client: ClientAddress) 
   return count;
 }
 
-/** Searches the networks, and then the rule's lists. Returns a counter with a readable key for each hash that it finds. */
+/** Searches the networks, the rule's lists and its other bans. Returns a counter with a readable key for each hash that it finds. */
 export function findHiddenAddresses(
   handle: RuleHandle,
   hashes: readonly string[],
@@ -57,6 +72,11 @@ export function findHiddenAddresses(
 
   let remaining = ADDRESSES_MAX;
   for (const text of [...networks, ...(rule.siteAllow ?? []), ...rule.allow, ...rule.deny]) {
+    remaining -= visitClients(text, remaining, check);
+  }
+
+  remaining = Math.min(remaining, UNHINTED_ADDRESSES_MAX);
+  for (const text of listBannedNetworks(handle).filter((network) => !networks.includes(network))) {
     remaining -= visitClients(text, remaining, check);
   }
   return found;

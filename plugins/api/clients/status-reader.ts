@@ -99,17 +99,21 @@ export class BanFinder {
     }
   }
 
-  async complete(reading: Reading, hints: BanHints["bans"]): Promise<Reading> {
-    if (reading.counter === undefined) {
-      return reading;
-    }
-
-    const revealed = this.#revealed.get(reading.counter.hash);
-    const counter = revealed?.with({}, reading.counter.handle) ?? reading.counter;
+  /** Returns the bans that apply to a counter, and the counter with its readable key if that is known. */
+  async find(
+    hashed: Counter,
+    hints: BanHints["bans"],
+    known: readonly FoundBan[] = [],
+  ): Promise<{ readonly counter: Counter; readonly bans: readonly FoundBan[] }> {
+    const counter = this.#revealed.get(hashed.hash)?.with({}, hashed.handle) ?? hashed;
     const found = await counter.findNetworkBans(this.#scope.background);
-    const bans = [...reading.bans, ...found, ...checkHints(counter, hints)];
+    const bans = [...known, ...found, ...checkHints(counter, hints)];
     const unique = new Map(bans.map((ban) => [`${ban.isSiteWide} ${ban.network}`, ban]));
-    return { ...reading, counter, bans: [...unique.values()] };
+    return { counter, bans: [...unique.values()] };
+  }
+
+  async complete(reading: Reading, hints: BanHints["bans"]): Promise<Reading> {
+    return { ...reading, ...(reading.counter && (await this.find(reading.counter, hints, reading.bans))) };
   }
 }
 

@@ -58,6 +58,23 @@ export function listRejectionHints(
 export const mergeHints = (hints: readonly BanHint[]): readonly BanHint[] =>
   [...new Map(hints.map((hint) => [JSON.stringify(hint), hint])).values()].slice(0, BAN_HINTS_MAX);
 
+/** Returns the site-wide bans that operators have set for a client's IP address. */
+export const listAddressHints = (changes: readonly ManualChangeView[], hash: string): readonly BanHint[] =>
+  changes
+    .filter(({ what, others }) => what === "block" && others?.some(([, other]) => other === hash))
+    .map(({ key }) => ({ network: key, isSiteWide: true }));
+
+/** Returns the networks that operators have recently banned, newest first. */
+export function listRecentNetworks(changes: readonly ManualChangeView[], now: number): readonly string[] {
+  const bans = changes
+    .filter(
+      ({ what, hash, isOver, at }) =>
+        what === "block" && isNetworkHash(hash) && !isOver && at > now - RECENT_BAN_MS,
+    )
+    .sort((a, b) => b.at - a.at);
+  return [...new Set(bans.flatMap(({ key }) => parseNetwork(key)?.text ?? []))].slice(0, BAN_HINTS_MAX);
+}
+
 export class ClientChanges {
   /** The changes that may concern any client. */
   #general = UNCHANGED;
@@ -84,26 +101,19 @@ export class ClientChanges {
   listBanHints(hash: string, now: number): readonly BanHint[] {
     const regions = [...this.#byRegion.values()];
     const periods = regions.flatMap(({ clients }) => clients.filter((client) => client.hash === hash));
-    const linked = regions
-      .flatMap(({ changes }) => changes)
-      .filter(({ what, others }) => what === "block" && others?.some(([, other]) => other === hash));
 
     return mergeHints([
       ...periods.flatMap((period) => listRejectionHints({ ...period, siteKeys: listSiteKeys(period) }, now)),
-      ...linked.map(({ key }): BanHint => ({ network: key, isSiteWide: true })),
+      ...listAddressHints(this.#listManualChanges(), hash),
     ]);
   }
 
-  /** Returns the networks that operators have recently banned, newest first. */
   listBannedNetworks(now: number): readonly string[] {
-    const bans = [...this.#byRegion.values()]
-      .flatMap(({ changes }) => changes)
-      .filter(
-        ({ what, hash, isOver, at }) =>
-          what === "block" && isNetworkHash(hash) && !isOver && at > now - RECENT_BAN_MS,
-      )
-      .sort((a, b) => b.at - a.at);
-    return [...new Set(bans.flatMap(({ key }) => parseNetwork(key)?.text ?? []))].slice(0, BAN_HINTS_MAX);
+    return listRecentNetworks(this.#listManualChanges(), now);
+  }
+
+  #listManualChanges(): readonly ManualChangeView[] {
+    return [...this.#byRegion.values()].flatMap(({ changes }) => changes);
   }
 
   /** Records an operator's change of one client, or without a hash of any client. */

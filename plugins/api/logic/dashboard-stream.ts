@@ -68,6 +68,8 @@ export interface Hello {
   readonly rules: readonly LiveRule[];
   /** False for `VIEW_TOKEN`, which cannot make changes. */
   readonly mayChange: boolean;
+  /** The mistakes in the configuration, if a rule is invalid. */
+  readonly problems?: readonly string[];
 }
 
 /** The decisions at one POP since its isolates started. The counters only grow. */

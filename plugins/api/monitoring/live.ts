@@ -132,7 +132,15 @@ class LiveStream {
       ...(api.rules.handles[index]?.countsAddresses && { countsAddresses: true as const }),
       ...(api.rules.all[index]?.enforceOff && { enforceOff: true as const }),
     }));
-    this.#send({ kind: "hello", now: Date.now(), pop, rules, mayChange });
+    const { problems } = api;
+    this.#send({
+      kind: "hello",
+      now: Date.now(),
+      pop,
+      rules,
+      mayChange,
+      ...(problems.length > 0 && { problems }),
+    });
     const endsAt = Date.now() + LIVE_DURATION_MAX;
     const hubs = REGIONS.map((region) => this.#followHub(region));
     await Promise.all([...hubs, this.#tick(endsAt), this.#pollAccuracy()]);

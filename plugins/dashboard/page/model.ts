@@ -10,6 +10,7 @@ import { getCurrentOverview, getPastOverview, type LimitedOverview } from "./cli
 import type { SelectedClient } from "./clients/selected-client.ts";
 import { buildOverview, type Overview } from "./snapshot.ts";
 import {
+  describeInvalidRules,
   describeOutages,
   describeOverloads,
   describeShedding,
@@ -91,6 +92,11 @@ export function buildModel(state: State, { client, ruleFilter, past }: Selection
     snapshot,
     activeChanges: state.everywhere.listActiveChanges(now),
     shedding: describeShedding(state, now),
-    problems: [...describeHubErrors(state), ...describeOverloads(state, now), ...describeOutages(state, now)],
+    problems: [
+      ...describeInvalidRules(state),
+      ...describeHubErrors(state),
+      ...describeOverloads(state, now),
+      ...describeOutages(state, now),
+    ],
   };
 }

@@ -26,6 +26,8 @@ export interface KeyCount {
   readonly key: string;
   /** 32 hex digits, known once the key has been claimed. */
   readonly hash: string | null;
+  /** The client's key in usage records, if its rule has those and only its hash is displayed. */
+  readonly usageKey?: string;
   readonly window: number;
   /** The cost that this isolate allowed in the window. */
   readonly used: number;
@@ -105,6 +107,8 @@ export interface DenialPeriodView {
   readonly hash: string;
   /** The readable key where KEY_DISPLAY allows it, otherwise the hash. */
   readonly key: string;
+  /** See `KeyCount`. */
+  readonly usageKey?: string;
   /** The same client under other rules: rule version and key hash. */
   readonly others: readonly (readonly [rule: string, hash: string])[];
   /** The limit of the latest rejected request, if that was not the rule's own. */

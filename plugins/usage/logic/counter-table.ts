@@ -49,6 +49,10 @@ export class CounterTable {
     }
   }
 
+  findIdentity(hi: number, lo: number): UsageIdentity | undefined {
+    return this.#names[this.find(hi, lo)];
+  }
+
   /** Creates a slot for a new client. There are 65,535 slots. */
   insert(hi: number, lo: number, name: UsageIdentity): number {
     const slot = this.#names.push(name) - 1;

@@ -81,6 +81,10 @@ export class UsageBuffer {
     return this.#counters.find(hi, lo);
   }
 
+  findIdentity(hi: number, lo: number): UsageIdentity | undefined {
+    return this.#counters.findIdentity(hi, lo);
+  }
+
   /** Creates a slot for a client that `find` has just missed. */
   insert(hi: number, lo: number, name: UsageIdentity): number {
     if (this.#counters.size >= CLIENTS_MAX && !this.#isBacklogged) {

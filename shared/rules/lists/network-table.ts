@@ -193,3 +193,29 @@ export function listFirstHalves({ records }: NetworkTables[string]): readonly (r
   }
   return halves;
 }
+
+/** Returns the ranges of a rule version that are in force. It skips a table with more than `max` records. */
+export function listRanges(
+  tables: NetworkTables,
+  ruleVersion: string,
+  max: number,
+  now: number,
+): readonly Prefix[] {
+  const ranges: Prefix[] = [];
+  for (const length of [1, 4]) {
+    const { records = new Uint8Array(), ends = [] } = tables[`${ruleVersion}.${length}`] ?? {};
+    const view = new DataView(records.buffer, records.byteOffset);
+    const size = 4 * length + TAIL_BYTES;
+    if (records.length > max * size) {
+      continue;
+    }
+
+    for (let end = size; end <= records.length; end += size) {
+      const words = Array.from({ length }, (_, at) => view.getUint32(end - size + 4 * at));
+      if ((ends[view.getUint16(end - 2)] as number) > now) {
+        ranges.push({ words, bits: view.getUint8(end - 3) });
+      }
+    }
+  }
+  return ranges;
+}

@@ -106,9 +106,8 @@ it.each(listSeeds(cases(30)))("the status predicts the next request, with seed %
       search: !isRejecting(search.model.getView(searched).state),
       panel: !isRejecting(panel.model.getView(selected).state),
       inspect: (await cli("inspect", "api", IP)).stdout.includes("not blocked"),
-      // Without a rejection, `list` cannot link a hash to the ban of its address or network.
-      ...(listed &&
-        (env.KEY_DISPLAY === "plain" || bans.length === 0) && { list: /not blocked/.test(listed) }),
+      inspectByHash: (await cli("inspect", "api", hash, "--hash")).stdout.includes("not blocked"),
+      ...(listed && { list: /not blocked/.test(listed) }),
     };
 
     const isAllowed = await send(1);

@@ -136,6 +136,67 @@ describe.each([
   });
 });
 
+describe("a client that is known only by its hash, before its next request", () => {
+  const importBan = (rule: string, key: string) => () =>
+    http("import", { blocks: [{ rule, key, until: "forever" }] });
+  const ban = (rule: string, key: string) => () => at("NRT").http("block", { rule, key, seconds: 600 });
+
+  async function readEverywhere(act: () => Promise<unknown>) {
+    const { read, hash, table } = await watch("web");
+    await send("web", 24);
+    await table.watch(2);
+    expect((await cli("list")).stdout).toContain(hash);
+    await act();
+
+    const { row, panel, list } = await read();
+    const { stdout: inspect } = await at("NRT").cli("inspect", "web", hash, "--hash");
+    return {
+      row: row === "banned",
+      panel: panel.startsWith("banned"),
+      list: new RegExp(`banned (until|forever).*${hash}`).test(list),
+      inspect: /banned (until|forever)/.test(inspect),
+      request: !(await send("web")),
+    };
+  }
+
+  it.each([
+    ["an operator's site-wide ban of its address", ban("*", IP)],
+    ["an operator's ban of its /16", ban("web", "198.51.0.0/16")],
+    ["an imported ban of its network", importBan("web", "198.51.100.0/24")],
+    ["an imported site-wide ban of its network", importBan("*", "198.51.100.0/22")],
+    [
+      "a ban of its network from code",
+      () => code("block", "web", "198.51.100.0/24", "1h", { network: true }),
+    ],
+  ])("is shown as banned after %s", async (_, act) => {
+    const banned = { row: true, panel: true, list: true, inspect: true, request: true };
+    expect(await readEverywhere(act)).toEqual(banned);
+  });
+
+  it.each([
+    ["the ban of another address", ban("*", "198.51.100.8")],
+    ["the ban of another network", importBan("*", "198.51.101.0/24")],
+    ["the ban of its network under another rule", importBan("strict", "198.51.100.0/24")],
+    ["a lifted ban", () => ban("*", IP)().then(() => code("unban", "*", IP))],
+  ])("is shown as allowed after %s", async (_, act) => {
+    const allowed = { row: false, panel: false, list: false, inspect: false, request: false };
+    expect(await readEverywhere(act)).toEqual(allowed);
+  });
+});
+
+it("shows an owner's restart in the timeline once the panel shows the new epoch", async () => {
+  await send("strict", 3);
+  const { read, panel } = await watch("strict");
+  await read();
+  expect(panel.state.client).toMatchObject({ accounts: [{ epoch: 1, claimed: true }] });
+
+  getSite().resetObjects("owner");
+  await send("strict");
+  await read();
+  expect(panel.state.client).toMatchObject({ accounts: [{ epoch: 2 }] });
+  expect(panel.state.client?.story.filter(({ what }) => what === "moved")).toMatchObject([{ epoch: 2 }]);
+});
+
 it.each([
   [
     "the removal of an override",

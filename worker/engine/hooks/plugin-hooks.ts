@@ -31,6 +31,7 @@ export interface IsolateHost {
   readonly degraded: Pick<DegradedLog, "listUnreachable">;
   /** Milliseconds since the last connection to the hub: 0 while connected, and null before the first connection. */
   getDisconnectedMs(now: EpochMs): number | null;
+  getUsageRecorder(): UsageRecorder | undefined;
 }
 
 /** The events of a limiter. Any number of plug-ins can listen to each. */
@@ -62,6 +63,8 @@ export interface IsolateEvents {
 export interface UsageRecorder extends Meter {
   /** Returns the key that identifies a client in usage records. */
   getUsageKey(ruleIndex: number, key: KeyMessage): string;
+  /** Returns that key for the hash or the tag of a counter, if this isolate has recently counted the client. */
+  findUsageKey(hash: string, clients: ClientStore): string | undefined;
   /** Adds usage that a caller reports. */
   record(
     ruleIndex: number,

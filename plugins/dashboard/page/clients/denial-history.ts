@@ -172,7 +172,7 @@ export function applyLimitedMessage(state: State, message: LimitedClients): void
   }
 }
 
-const listReportedPeriods = ({ memory: history }: State): readonly DenialPeriodView[] =>
+export const listReportedPeriods = ({ memory: history }: State): readonly DenialPeriodView[] =>
   Array.from(history.values()).flatMap(({ episodes: periods }) => [...periods.values()].flat());
 
 /** Counts the clients that were rejected since a time. Hubs list only their worst clients, so there may be more. */

@@ -45,6 +45,16 @@ export function describeConnection(
     : { kind: "connecting", label: "Connecting…" };
 }
 
+/** Returns one message for all invalid rules. */
+export function describeInvalidRules({ configProblems }: State): readonly string[] {
+  if (configProblems.length === 0) {
+    return [];
+  }
+  return [
+    `A rule is invalid, so it does not apply as written, and the dashboard does not list it. Correct the configuration and deploy: ${configProblems.join("; ")}.`,
+  ];
+}
+
 /** Returns one message for each rule whose owners are unreachable from some POPs. */
 export function describeOutages(state: State, now: number): readonly string[] {
   const byRule = new Map<string, { readonly pops: Set<string>; since: number }>();

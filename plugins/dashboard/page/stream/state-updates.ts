@@ -4,7 +4,13 @@
  */
 import { keepNewestChanges } from "../../../../shared/protocol/change.ts";
 import type { AttributedRuleChange } from "../../../../shared/protocol/manual-change.ts";
-import type { Counts, LiveAnnouncement, LiveMessage, LiveRule } from "../../../api/logic/dashboard-stream.ts";
+import type {
+  Counts,
+  LiveAnnouncement,
+  LiveClient,
+  LiveMessage,
+  LiveRule,
+} from "../../../api/logic/dashboard-stream.ts";
 import { applyLimitedMessage, createCachedHistory } from "../clients/denial-history.ts";
 import { mergeTraffic, selectMinutes } from "../traffic/traffic.ts";
 import { getClaimId, getRuleKey, type State } from "./state.ts";
@@ -34,6 +40,7 @@ export function applyMessage(state: State, message: LiveMessage): readonly LiveA
       state.beganAt ||= message.now;
       state.mayChange = message.mayChange;
       state.deployed = message.rules;
+      state.configProblems = message.problems ?? [];
       state.rules = new Map(message.rules.map((rule) => [getRuleKey(rule), rule]));
       // After `hello`, all active announcements are sent again.
       state.claims.clear();
@@ -54,7 +61,7 @@ export function applyMessage(state: State, message: LiveMessage): readonly LiveA
     case "news":
       return applyAnnouncements(state, message.news, message.standing);
     case "client":
-      state.client = message;
+      state.client = addRestart(message, state.client);
       return [];
     case "accuracy":
       state.accuracy = message;
@@ -72,6 +79,27 @@ export function applyMessage(state: State, message: LiveMessage): readonly LiveA
       message satisfies never;
       return [];
   }
+}
+
+/** A hub learns of an owner's restart only from its next announcement, but an inspection shows the new epoch at once. */
+function addRestart(client: LiveClient, previous: LiveClient | null): LiveClient {
+  // The timeline does not say which of several counters an event belongs to.
+  const [account] = client.accounts.length === 1 ? client.accounts : [];
+  if (account === undefined || previous?.hash !== client.hash) {
+    return client;
+  }
+
+  const { epoch, claimed } = account;
+  const previousEpoch = previous.accounts[0]?.epoch || epoch;
+  const restarts = previous.story.filter(({ what }) => what === "moved");
+  if (claimed && epoch > previousEpoch) {
+    restarts.push({ at: client.at, what: "moved", pop: null, epoch, until: null });
+  }
+
+  const unreported = restarts.filter(
+    (restart) => !client.story.some(({ what, epoch }) => what === "moved" && epoch === restart.epoch),
+  );
+  return { ...client, story: [...client.story, ...unreported].sort((a, b) => a.at - b.at) };
 }
 
 function applyCounts(state: State, counts: Counts): void {

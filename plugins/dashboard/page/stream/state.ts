@@ -47,6 +47,8 @@ export interface State {
   /** True if the token allows changes. */
   mayChange: boolean;
   deployed: readonly LiveRule[];
+  /** The mistakes in the configuration, if a rule is invalid. */
+  configProblems: readonly string[];
   /** The rules by version, with the limits that are in effect. */
   rules: ReadonlyMap<string, LiveRule>;
   readonly counts: Map<string, Counts>;
@@ -82,6 +84,7 @@ export const createState = (): State => ({
   pop: "",
   mayChange: true,
   deployed: [],
+  configProblems: [],
   rules: new Map(),
   counts: new Map(),
   keys: new Map(),

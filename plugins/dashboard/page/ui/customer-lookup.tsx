@@ -2,8 +2,10 @@
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { fetchUsageKeys } from "../admin.ts";
+import { listReportedPeriods } from "../clients/denial-history.ts";
 import { getErrorMessage } from "../format.ts";
 import { HASH } from "../snapshot.ts";
+import type { State } from "../stream/state.ts";
 import type { UsageQuery } from "../traffic/usage-report.ts";
 import { Empty } from "./common.tsx";
 import { useDashboard } from "./context.ts";
@@ -18,6 +20,14 @@ interface Lookup {
   readonly error?: string;
 }
 
+/** Returns the keys in the report of the clients whose hash begins with a text, as far as the stream has shown them. */
+function listUsageKeys(state: State, start: string): readonly string[] {
+  const busy = [...state.keys.values()].flatMap(({ keys }) => keys);
+  return [...busy, ...listReportedPeriods(state)].flatMap(({ key, usageKey }) =>
+    usageKey !== undefined && key.startsWith(start) ? usageKey : [],
+  );
+}
+
 export function useCustomerLookup({ rule, from, to }: UsageQuery, filter: string): Lookup {
   const { store } = useDashboard();
   const [result, setResult] = useState<Lookup & { readonly filter: string }>({ filter: "", keys: [] });
@@ -25,7 +35,7 @@ export function useCustomerLookup({ rule, from, to }: UsageQuery, filter: string
   useEffect(() => {
     let isLatest = true;
     const load = async (): Promise<void> => {
-      // A counter's hash differs from that in the report, so it helps only if a search has found its key.
+      // A counter's hash differs from that in the report, but a search may have found its key.
       const searched = store.searchedKeys.get(filter);
       const range = { from: new Date(from).toISOString(), to: new Date(to).toISOString() };
       const query = { rule, key: searched ?? filter, by: "month", ...range };
@@ -45,7 +55,8 @@ export function useCustomerLookup({ rule, from, to }: UsageQuery, filter: string
     };
   }, [store, rule, from, to, filter]);
 
-  return result.filter === filter ? result : { keys: [], isLoading: filter !== "" };
+  const lookup = result.filter === filter ? result : { keys: [], isLoading: filter !== "" };
+  return { ...lookup, keys: [...lookup.keys, ...listUsageKeys(store.state, filter.toLowerCase())] };
 }
 
 export function NoCustomer({ filter, lookup }: { readonly filter: string; readonly lookup: Lookup }): VNode {
@@ -57,7 +68,7 @@ export function NoCustomer({ filter, lookup }: { readonly filter: string; readon
   }
   return HASH.test(filter) ? (
     <Empty title="This hash is not in the report">
-      Usage is stored under other hashes than those under Clients. Enter the customer’s whole key instead.
+      A hash works only for a customer who is active or was recently rejected. Enter the whole key instead.
     </Empty>
   ) : (
     <Empty title="No customer matches">Enter the whole key, or clear the filter to see all customers.</Empty>
