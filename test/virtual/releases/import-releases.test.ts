@@ -1,7 +1,9 @@
 /** `onecount import` gives the same entries as in version 0.10.0, with each version's own CLI and Worker. */
 import { readFileSync } from "node:fs";
+import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import type * as commands from "../../../cli/operate/commands.ts";
+import { ROOT } from "../../../scripts/entries.ts";
 import { importPrevious, PREVIOUS } from "../../previous-release.ts";
 import { runCommand, writeInput } from "../support/command.ts";
 import { deploy } from "../support/deployment.ts";
@@ -44,7 +46,7 @@ describe.skipIf(PREVIOUS === undefined)("an import has the same result as in 0.1
   });
 
   it("for the manual's spreadsheet", async () => {
-    const manual = readFileSync("docs/reference/dashboard.md", "utf8");
+    const manual = readFileSync(join(ROOT, "docs/reference/dashboard.md"), "utf8");
     const file = /^ip,rule,until,reason\n[^`]+/m.exec(manual)?.[0] ?? "";
 
     const expected = await importInto(PREVIOUS, file);
