@@ -3,11 +3,11 @@
  * state.
  */
 import { readFile } from "node:fs/promises";
-import { createRequire } from "node:module";
 import { relative } from "node:path";
 import { fileURLToPath } from "node:url";
 import { compileFunction } from "node:vm";
 import { build, transform } from "esbuild";
+import { requirePackage } from "../tools/require-package.ts";
 import type { ModelWorld } from "./model-world.ts";
 import { open, rewrite } from "./rewrite.ts";
 import { ReadableWeakMap } from "./snapshot.ts";
@@ -69,6 +69,6 @@ export async function load(edits: readonly SourceEdit[] = []): Promise<typeof Mo
   const run = compileFunction(`"use strict";${outputFiles[0]?.text}`, parameters, {
     filename: "small-world",
   });
-  run(createRequire(import.meta.url), module, open, ReadableWeakMap);
+  run(requirePackage, module, open, ReadableWeakMap);
   return module.exports.ModelWorld;
 }

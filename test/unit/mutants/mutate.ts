@@ -3,12 +3,12 @@
  * are loaded once for all mutants.
  */
 import { readFile } from "node:fs/promises";
-import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { compileFunction } from "node:vm";
 import { build, transform } from "esbuild";
 import type { runTrial } from "../../../simulation/simulator/trial.ts";
+import { requirePackage } from "../../../simulation/tools/require-package.ts";
 import type { Edit } from "./mutant.ts";
 
 const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
@@ -75,7 +75,6 @@ function findAffected(files: Iterable<string>, sources: ReadonlyMap<string, Sour
   return touched;
 }
 
-const requireHere = createRequire(import.meta.url);
 const unchanged = new Map<string, { exports: unknown }>();
 let sources: Promise<ReadonlyMap<string, Source>> | undefined;
 
@@ -106,7 +105,7 @@ export async function loadMutant(edits: readonly Edit[]): Promise<typeof runTria
     if (body === undefined) {
       throw new Error(`there is no ${file}`);
     }
-    body((name) => (name.startsWith(".") ? load(join(dirname(file), name)) : requireHere(name)), module);
+    body((name) => (name.startsWith(".") ? load(join(dirname(file), name)) : requirePackage(name)), module);
     return module.exports;
   };
   return (load(TRIAL) as { runTrial: typeof runTrial }).runTrial;
