@@ -8,6 +8,7 @@ import { Pace } from "../../shared/isolate/leases/pace.ts";
 import { FallbackShare } from "../../shared/isolate/outages/fallback-share.ts";
 import { Account } from "../../shared/owner/account.ts";
 import { OwnerLoad } from "../../shared/owner/load.ts";
+import { HeldQuota } from "../simulator/checks/held-quota.ts";
 import { NoFalseRejections } from "../simulator/checks/no-false-rejections.ts";
 import { GrantsWithinLimit } from "../simulator/checks/owners.ts";
 import { Progress } from "../simulator/checks/progress.ts";
@@ -27,6 +28,8 @@ export const IGNORED_FIELDS: ReadonlyMap<unknown, readonly string[]> = new Map<u
   [Account, ["overload"]],
   // A lease excuses a rejection only if its isolate is disconnected, and none ever is.
   [NoFalseRejections, ["#leases", "#isolates"]],
+  // Only a command reads this, and no world has commands.
+  [HeldQuota, ["#exchanges"]],
   // This is written when lease requests arrive, and read only within that event.
   [GrantsWithinLimit, ["#statedCeilings"]],
 ]);

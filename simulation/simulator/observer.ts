@@ -20,8 +20,8 @@ export class Observer implements IsolateObserver, OwnerObserver, HubObserver {
   onLeaseRequestSent(_isolate: Isolate, _leaseRequest: LeaseRequest, _again: boolean): void {}
   /** An owner is about to handle lease requests. */
   onLeaseRequestsReceived(_accounts: Accounts, _leaseRequests: readonly LeaseRequest[]): void {}
-  /** An owner has handled new or pending lease requests, and has not sent anything yet. */
-  onServed(_owner: Owner, _account: Account): void {}
+  /** An owner has handled new or pending lease requests, and has yet to send these announcements. */
+  onServed(_owner: Owner, _account: Account, _announcements: readonly Announcement[]): void {}
   /** An owner sends a reply, whose grant must be durable by now. */
   onReplySent(_owner: Owner, _leaseRequest: LeaseRequest, _reply: LeaseReply): void {}
   /** An operator sends a manual command. */

@@ -40,9 +40,7 @@ export interface ExecutedCommand {
   readonly account: Account | undefined;
   /** Virtual time, ms. */
   readonly at: number;
-  /** The cost that had been granted by then, and not yet reported as spent. */
-  readonly granted: number;
-  /** The leases that isolates could still spend then. */
+  /** The unexpired leases that the account counted before the command. */
   readonly leased: number;
 }
 
@@ -57,7 +55,7 @@ const NO_CALLBACKS: CommandCallbacks = { stored: () => {}, reply: () => {} };
 /** The events that an owner reports. `Observer` describes them. */
 export interface OwnerObserver {
   onLeaseRequestsReceived(accounts: Accounts, leaseRequests: readonly LeaseRequest[]): void;
-  onServed(owner: Owner, account: Account): void;
+  onServed(owner: Owner, account: Account, announcements: readonly Announcement[]): void;
   onReplySent(owner: Owner, leaseRequest: LeaseRequest, leaseReply: LeaseReply): void;
   onCommandExecuted(owner: Owner, done: ExecutedCommand): void;
   onCommandDurable(owner: Owner, done: ExecutedCommand): void;
@@ -137,7 +135,7 @@ export class Owner {
     world.tally.asks += leaseRequests.length;
     world.lastLeaseRequestAt = world.scheduler.now;
     for (const leaseRequest of leaseRequests) {
-      this.#served(incarnation, getAccountName(leaseRequest));
+      this.#served(incarnation, getAccountName(leaseRequest), taken);
     }
     if (crashPoint === "taken") {
       this.#fail(incarnation, reply);
@@ -160,13 +158,12 @@ export class Owner {
     for (const missing of incarnation.accounts.findUnloaded([command])) {
       this.#load(incarnation, missing);
     }
-    const granted = sumGrants(findAccount(incarnation, name));
     const leased = sumLeases(findAccount(incarnation, name), this.clock.now());
     const commanded = incarnation.accounts.executeCommand(command, this.clock.now());
     const account = findAccount(incarnation, name);
-    const done = { command, reply: commanded.reply, account, at: world.scheduler.now, granted, leased };
+    const done = { command, reply: commanded.reply, account, at: world.scheduler.now, leased };
     world.observer.onCommandExecuted(this, done);
-    this.#served(incarnation, name);
+    this.#served(incarnation, name, commanded);
     if (crashPoint === "taken") {
       this.#fail(incarnation, reply);
       return;
@@ -248,23 +245,19 @@ export class Owner {
       if (!incarnation.alive || next === NEVER || next > this.clock.now()) {
         return;
       }
-      this.#applyEffects(
-        incarnation,
-        incarnation.accounts.servePending(this.clock.now()),
-        undefined,
-        () => {},
-      );
+      const effects = incarnation.accounts.servePending(this.clock.now());
+      this.#applyEffects(incarnation, effects, undefined, () => {});
       for (const account of incarnation.accounts.values()) {
-        this.world.observer.onServed(this, account);
+        this.world.observer.onServed(this, account, effects.announcements);
       }
       this.#scheduleWake(incarnation);
     });
   }
 
-  #served(incarnation: Incarnation, name: string): void {
+  #served(incarnation: Incarnation, name: string, { announcements }: OwnerEffects): void {
     const account = findAccount(incarnation, name);
     if (account !== undefined) {
-      this.world.observer.onServed(this, account);
+      this.world.observer.onServed(this, account, announcements);
     }
   }
 
@@ -446,6 +439,3 @@ export const sumLeases = (account: Account | undefined, now: EpochMs): number =>
     (sum, { unused, until }) => (until > now ? sum + unused : sum),
     0,
   );
-
-const sumGrants = (account: Account | undefined): number =>
-  [...(account?.leases.all.values() ?? [])].reduce((sum, { granted }) => sum + (granted?.cost ?? 0), 0);

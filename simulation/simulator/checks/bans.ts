@@ -49,8 +49,7 @@ export class BansEnforced extends Checker {
   readonly #changeIds = new WeakMap<Account, number>();
 
   override onAccountLoaded(_owner: Owner, account: Account): void {
-    const history = this.truth.byAccount(getAccountName({ rule: account.policy, key: account.key }));
-    this.#manualBanEnd.set(account, history?.orders.manualBanEnd ?? NEVER);
+    this.#manualBanEnd.set(account, this.truth.getStandingOrders(account).banEnd);
   }
 
   override onCommandExecuted({ name, clock }: Owner, { command, reply, account }: ExecutedCommand): void {

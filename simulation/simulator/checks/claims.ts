@@ -4,20 +4,21 @@
  *
  * - A hub covers each claim that it has received, and whatever may be withheld under a cutoff that it has received.
  * - At least one hub covers a withheld claim. The others learn of the cutoff only from a later announcement.
- * - A restarted hub may lose only short claims, unless a write was pending.
+ * - A restarted hub may lose only short claims, unless it has received announcements faster than it may write.
  */
 
+import { WRITE_BURST, WRITE_INTERVAL } from "../../../coordinator/hub/claims/claim-store.ts";
 import { KnownClaims } from "../../../shared/isolate/claims/known-claims.ts";
 import { getAvailableAt } from "../../../shared/isolate/view.ts";
 import { parseTag } from "../../../shared/keys/key.ts";
 import type { Account } from "../../../shared/owner/account.ts";
 import { getAccountName } from "../../../shared/owner/accounts.ts";
-import { getManualState } from "../../../shared/owner/bans/manual-state.ts";
 import { getClaimEnd, type RetainedAnnouncement } from "../../../shared/protocol/announcements.ts";
 import { getListTag } from "../../../shared/protocol/manual-state.ts";
-import { isExactPolicy } from "../../../shared/rules/bounds/bound.ts";
+import type { Announcement, LeaseReply, LeaseRequest } from "../../../shared/protocol/messages.ts";
 import { epochMs } from "../../../shared/time.ts";
 import type { Hub } from "../hub.ts";
+import type { Isolate } from "../isolate.ts";
 import type { ExecutedCommand, Owner } from "../owner.ts";
 import type { Request } from "../request.ts";
 import { Checker, type Report } from "./checker.ts";
@@ -53,6 +54,10 @@ export class ClaimsCovered extends Checker {
   /** The claims that each hub with isolates has to cover, by account name. A cutoff is under its rule's version. */
   readonly #claims: ReadonlyMap<Hub, Map<string, Claim>>;
   readonly #announcedEnds = new WeakMap<Account, number>();
+  /** When each hub has received announcements since its start, by its clock. */
+  readonly #receivedAt = new Map<Hub, number[]>();
+  /** The most that each source's last lease request, or the reply to it, leaves to spend. */
+  readonly #leases = new Map<string, { readonly seq: number; readonly cost: number }>();
   #hasLostWrite = false;
 
   constructor(truth: GroundTruth, report: Report, nothingFails: boolean) {
@@ -62,11 +67,14 @@ export class ClaimsCovered extends Checker {
   }
 
   override onAnnouncementsAccepted(hub: Hub, announcements: readonly RetainedAnnouncement[]): void {
-    const claims = this.#claims.get(hub);
+    const [claims, from] = [this.#claims.get(hub), hub.clock.now()];
     if (claims === undefined) {
       return;
     }
-    const from = hub.clock.now();
+    const times = this.#receivedAt.get(hub) ?? [];
+    this.#receivedAt.set(hub, times);
+    times.push(from);
+
     for (const item of announcements) {
       const { ruleVersion, key, cutoff } = item;
       claims.set(`${ruleVersion}.${key}`, { ruleVersion, key, from, end: getClaimEnd(item) });
@@ -82,7 +90,9 @@ export class ClaimsCovered extends Checker {
     this.#checkHub(hub);
   }
 
-  override onHubRestarted(hub: Hub, hasLostWrite: boolean): void {
+  override onHubRestarted(hub: Hub, wasWritePending: boolean): void {
+    const hasLostWrite = wasWritePending && this.#mayDelayWrite(hub);
+    this.#receivedAt.delete(hub);
     this.#hasLostWrite ||= hasLostWrite;
     const claims = this.#claims.get(hub);
     for (const [name, { from, end }] of claims ?? []) {
@@ -93,21 +103,56 @@ export class ClaimsCovered extends Checker {
     this.#checkHub(hub);
   }
 
+  /** True if the announcements can have used up a hub's budget of writes. It tries again within two intervals. */
+  #mayDelayWrite(hub: Hub): boolean {
+    const refilledUntil = hub.clock.now() - 2 * WRITE_INTERVAL - hub.clock.setBackMs;
+    const times = this.#receivedAt.get(hub) ?? [];
+    return times.some(
+      (at, place) => times.length - place > WRITE_BURST + Math.max(0, refilledUntil - at) / WRITE_INTERVAL,
+    );
+  }
+
+  override onLeaseRequestSent(
+    _isolate: Isolate,
+    { source, seq, credit, spent, sample }: LeaseRequest,
+    again: boolean,
+  ): void {
+    if (!again && sample === undefined) {
+      this.#leases.set(source, { seq, cost: credit - spent });
+    }
+  }
+
+  override onReplyReceived(_isolate: Isolate, { source, spent }: LeaseRequest, reply: LeaseReply): void {
+    if (reply.kind === "granted" && reply.seq === this.#leases.get(source)?.seq) {
+      this.#leases.set(source, { seq: reply.seq, cost: reply.credit - spent });
+    }
+  }
+
+  override onAccountLoaded(_owner: Owner, account: Account): void {
+    this.#announcedEnds.set(account, getAnnouncedEnd(account));
+  }
+
   override onCommandExecuted(_owner: Owner, { account }: ExecutedCommand): void {
     if (account !== undefined) {
       this.#announcedEnds.set(account, getAnnouncedEnd(account));
     }
   }
 
-  override onServed(owner: Owner, account: Account): void {
-    const { policy, key, isWithheld } = account;
+  override onServed(owner: Owner, account: Account, announcements: readonly Announcement[]): void {
+    const { policy, key } = account;
     const [end, now] = [getAnnouncedEnd(account), owner.clock.now()];
     const isNew = end > now && end !== this.#announcedEnds.get(account);
     this.#announcedEnds.set(account, end);
-    // An exact rule and a listed client have no local allowance anyway.
-    if (!isNew || !isWithheld || isExactPolicy(policy) || getManualState(account, now) !== undefined) {
+    const isSent = announcements.some(
+      (one) =>
+        one.key === key &&
+        one.ruleVersion === policy.version &&
+        now + Math.max(one.claimedMs, one.barredMs ?? 0) >= end,
+    );
+    if (!isNew || isSent || !this.#hasLocalAllowance(account, now)) {
       return;
     }
+
     const { tally } = this.truth.world;
     const name = getAccountName({ rule: policy, key });
     let covering = 0;
@@ -127,6 +172,14 @@ export class ClaimsCovered extends Checker {
     if (covering === 0 && !this.#hasLostWrite) {
       this.fail(`${owner.name} withheld a claim of ${end - now} ms, but no hub sheds for that long`);
     }
+  }
+
+  /** False under an exact rule, and for a client that a command has put on a list. */
+  #hasLocalAllowance(account: Account, now: number): boolean {
+    const rule = this.truth.findHistory(account)?.rule;
+    const { banEnd, override } = this.truth.getStandingOrders(account);
+    const isExact = rule !== undefined && this.truth.getUnreportedAllowance(rule) === 0;
+    return !isExact && Math.max(banEnd, override?.until ?? 0) <= now;
   }
 
   /** A connected isolate has nothing but its lease for a client whose claim its hub covers. */
@@ -150,7 +203,9 @@ export class ClaimsCovered extends Checker {
       }
       const { hi, lo } = parseTag(key);
       const slot = clients.table.lookup(hi, lo);
-      const leased = slot < 0 ? 0 : (clients.getRecordAt(slot)?.lease.balance.getSpendable(now) ?? 0);
+      const record = slot < 0 ? undefined : clients.getRecordAt(slot);
+      const granted = this.#leases.get(record?.source ?? "")?.cost ?? 0;
+      const leased = Math.min(granted, record?.lease.balance.getSpendable(now) ?? 0);
       if (slot >= 0 && getAvailableAt(clients, slot, now) > Math.max(0, leased)) {
         this.fail(`${isolate.name} has a local allowance for ${client}, which is claimed under ${rule.name}`);
       }

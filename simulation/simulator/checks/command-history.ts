@@ -38,10 +38,15 @@ export function getManualBanEnd(action: CommandAction): EpochMs | undefined {
 export const endsAutoBan = ({ kind }: CommandAction): boolean =>
   kind === "reset" || kind === "unblock" || kind === "unban";
 
+/** The manual ban and the override that commands have ordered. The times are by the owner's clock. */
+export interface StandingOrders {
+  readonly banEnd: EpochMs;
+  readonly override?: { readonly capacity: number; readonly until: EpochMs } | undefined;
+}
+
 export class CommandHistory {
   readonly resets: Reset[] = [];
-  /** By the owner's clock. */
-  manualBanEnd: EpochMs = NEVER;
+  standing: StandingOrders = { banEnd: NEVER };
   readonly #rules: Quota;
   /** Ordered by time. The end of an override is added when the override starts. */
   #quotas: readonly Quota[];
@@ -53,7 +58,7 @@ export class CommandHistory {
 
   /** @param aheadMs how far the owner's clock is ahead */
   take(action: CommandAction, { at, granted }: Reset, aheadMs: number): void {
-    this.manualBanEnd = getManualBanEnd(action) ?? this.manualBanEnd;
+    this.standing = this.apply(this.standing, action);
     if (isReleaseAction(action)) {
       this.resets.push({ at, granted });
     }
@@ -68,6 +73,16 @@ export class CommandHistory {
       ...(limit === null ? [] : [{ at, limit, capacity: this.#scale(limit), isOverride: true as const }]),
       back,
     ];
+  }
+
+  /** Returns the orders that stand after a command. */
+  apply(orders: StandingOrders, action: CommandAction): StandingOrders {
+    if (action.kind !== "override") {
+      return { ...orders, banEnd: getManualBanEnd(action) ?? orders.banEnd };
+    }
+    const override =
+      action.limit === null ? undefined : { capacity: this.#scale(action.limit), until: action.until };
+    return { ...orders, override };
   }
 
   /** A token bucket's burst follows an override in proportion. */

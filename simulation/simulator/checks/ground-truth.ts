@@ -7,9 +7,10 @@ import type { Client } from "../../../shared/isolate/clients/client.ts";
 import type { Decision } from "../../../shared/isolate/decision.ts";
 import type { Account } from "../../../shared/owner/account.ts";
 import { type Accounts, getAccountName } from "../../../shared/owner/accounts.ts";
+import { isReleaseAction } from "../../../shared/owner/commands/commands.ts";
 import type { RuleChange } from "../../../shared/protocol/change.ts";
 import type { CommandAction } from "../../../shared/protocol/commands.ts";
-import type { LeaseRequest } from "../../../shared/protocol/messages.ts";
+import type { LeaseReply, LeaseRequest } from "../../../shared/protocol/messages.ts";
 import { getLocalAllowance } from "../../../shared/rules/bounds/bound.ts";
 import { getOwnerName } from "../../../shared/rules/ids/owner-name.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
@@ -22,7 +23,8 @@ import type { ExecutedCommand, Owner } from "../owner.ts";
 import type { Request } from "../request.ts";
 import type { World } from "../world.ts";
 import { ChangeHistory, type Limit } from "./change-history.ts";
-import { CommandHistory } from "./command-history.ts";
+import { CommandHistory, type StandingOrders } from "./command-history.ts";
+import { HeldQuota } from "./held-quota.ts";
 
 /** The charge of one allowed request under one rule. */
 export interface AllowedRequest {
@@ -64,6 +66,7 @@ export class ClientHistory {
   readonly requests: RequestRecord[] = [];
   readonly orders: CommandHistory;
   readonly changes: ChangeHistory;
+  readonly held: HeldQuota = new HeldQuota();
   readonly #tagLo: number;
 
   constructor(
@@ -141,6 +144,8 @@ export class GroundTruth extends Observer {
   readonly #getLastDisconnectedAt = new Map<Isolate, number>();
   /** The newest rule change that a message has brought to each account since it was loaded. */
   readonly #deliveredChanges = new WeakMap<Account, number>();
+  /** The orders that were durable when each account was loaded, and those that it has executed since. */
+  readonly #standingOrders = new WeakMap<Account, StandingOrders>();
 
   /** @param definitions the world's rules as they are written */
   constructor(world: World, definitions: readonly object[] = []) {
@@ -195,6 +200,12 @@ export class GroundTruth extends Observer {
   }
 
   override onLeaseRequestsReceived(accounts: Accounts, leaseRequests: readonly LeaseRequest[]): void {
+    for (const leaseRequest of leaseRequests) {
+      this.byAccount(getAccountName(leaseRequest))?.held.recordRequest(
+        leaseRequest,
+        this.world.scheduler.now,
+      );
+    }
     for (const account of accounts.values()) {
       for (const { key, change } of leaseRequests) {
         if (change !== undefined && key === account.key) {
@@ -202,6 +213,11 @@ export class GroundTruth extends Observer {
         }
       }
     }
+  }
+
+  override onReplySent(_owner: Owner, leaseRequest: LeaseRequest, reply: LeaseReply): void {
+    const history = this.byAccount(getAccountName(leaseRequest));
+    history?.held.recordReply(leaseRequest, reply, this.world.scheduler.now);
   }
 
   /** Returns the id of the newest rule change that has reached an account since it was loaded, or 0. */
@@ -220,10 +236,38 @@ export class GroundTruth extends Observer {
     return history.changes.limits(isolate, from, until, maxErrorMs);
   }
 
-  override onCommandDurable({ clock }: Owner, done: ExecutedCommand): void {
-    const { command, reply } = done;
-    if ("result" in reply) {
-      this.byAccount(getAccountName(command))?.orders.take(command.action, done, clock.aheadMs);
+  override onAccountLoaded(_owner: Owner, account: Account): void {
+    const orders = this.findHistory(account)?.orders.standing;
+    if (orders !== undefined) {
+      this.#standingOrders.set(account, orders);
+    }
+  }
+
+  override onCommandExecuted(_owner: Owner, { command, reply, account }: ExecutedCommand): void {
+    const history = this.byAccount(getAccountName(command));
+    if (history !== undefined && account !== undefined && "result" in reply) {
+      this.#standingOrders.set(
+        account,
+        history.orders.apply(this.getStandingOrders(account), command.action),
+      );
+    }
+  }
+
+  getStandingOrders(account: Account): StandingOrders {
+    return this.#standingOrders.get(account) ?? { banEnd: NEVER };
+  }
+
+  override onCommandDurable({ clock }: Owner, { command, reply, at }: ExecutedCommand): void {
+    const history = this.byAccount(getAccountName(command));
+    if (history === undefined || "error" in reply) {
+      return;
+    }
+
+    const { held, orders, rule } = history;
+    const since = at - rule.window - this.getErrorSince(history, at - 2 * rule.window) - CLOCK_ROUNDING_MS;
+    orders.take(command.action, { at, granted: held.getAt(at, since).reserved }, clock.aheadMs);
+    if (isReleaseAction(command.action)) {
+      held.forgive(at);
     }
   }
 
@@ -254,6 +298,10 @@ export class GroundTruth extends Observer {
 
   byAccount(name: string): ClientHistory | undefined {
     return this.#byAccount.get(name);
+  }
+
+  findHistory({ policy, key }: Account): ClientHistory | undefined {
+    return this.byAccount(getAccountName({ rule: policy, key }));
   }
 
   all(): Iterable<ClientHistory> {

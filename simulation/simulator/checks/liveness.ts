@@ -7,7 +7,15 @@ import { DEADLINE_AUTO_MAX } from "../../../shared/isolate/leases/latency.ts";
 import { WAIT_MAX } from "../../../shared/isolate/timeouts.ts";
 import type { Account } from "../../../shared/owner/account.ts";
 import { getAccountName } from "../../../shared/owner/accounts.ts";
-import { type LeaseRequest, REVOKE_TIMEOUT } from "../../../shared/protocol/messages.ts";
+import { decodeRow } from "../../../shared/owner/row.ts";
+import { getClaimEnd, retainAnnouncement } from "../../../shared/protocol/announcements.ts";
+import {
+  type Announcement,
+  type LeaseReply,
+  type LeaseRequest,
+  REVOKE_TIMEOUT,
+} from "../../../shared/protocol/messages.ts";
+import { SOURCES_MAX } from "../../../shared/rules/parsing/rule-schema.ts";
 import type { Isolate } from "../isolate.ts";
 import type { Owner } from "../owner.ts";
 import type { Request } from "../request.ts";
@@ -99,6 +107,10 @@ export class UsageReported extends Checker {
   readonly #last = new Map<string, { readonly leaseRequest: LeaseRequest; readonly admissions: number }>();
   /** What each source's owner had charged when it last had a record of it. That includes grants that are not reported yet. */
   readonly #charged = new Map<string, number>();
+  /** The sources whose last lease request has had no reply, or was turned away. */
+  readonly #unanswered = new Set<string>();
+  /** The end of the claim that each isolate was last told of, by isolate and account. */
+  readonly #claimEnds = new Map<string, number>();
 
   override onServed(_owner: Owner, { leases }: Account): void {
     for (const [source, { spent }] of leases.all) {
@@ -109,6 +121,25 @@ export class UsageReported extends Checker {
   override onLeaseRequestSent(_isolate: Isolate, leaseRequest: LeaseRequest): void {
     const admissions = this.truth.byAccount(getAccountName(leaseRequest))?.admissions.length ?? 0;
     this.#last.set(leaseRequest.source, { leaseRequest, admissions });
+    if (leaseRequest.sample === undefined) {
+      this.#unanswered.add(leaseRequest.source);
+    }
+  }
+
+  override onReplyReceived(_isolate: Isolate, { source }: LeaseRequest, { kind, seq }: LeaseReply): void {
+    if (kind !== "crowded" && seq === this.#last.get(source)?.leaseRequest.seq) {
+      this.#unanswered.delete(source);
+    }
+  }
+
+  override onAnnouncementReceived(isolate: Isolate, announcement: Announcement): void {
+    const name = `${isolate.name} ${announcement.ruleVersion}.${announcement.key}`;
+    const end = getClaimEnd(retainAnnouncement(announcement, isolate.now()));
+    if (end > isolate.now()) {
+      this.#claimEnds.set(name, end);
+    } else {
+      this.#claimEnds.delete(name);
+    }
   }
 
   override afterRecovery(): void {
@@ -122,16 +153,14 @@ export class UsageReported extends Checker {
   #compare(history: ClientHistory, isolate: Isolate): void {
     const record = this.truth.findRecord(isolate, history);
     const last = record && this.#last.get(record.source);
-    const account = this.#findAccount(history);
-    // An isolate that is backing off from its owner reports later.
-    if (
-      record === undefined ||
-      last === undefined ||
-      account === undefined ||
-      record.sender.cause !== undefined
-    ) {
+    if (record === undefined || last === undefined) {
       return;
     }
+    // An isolate that has had no reply may back off from its owner, and report later.
+    if (this.#unanswered.has(record.source) && record.sender.cause !== undefined) {
+      return;
+    }
+
     const { rule, client, admissions } = history;
     const { leaseRequest } = last;
     const generation = this.truth.getGeneration(isolate, history);
@@ -146,13 +175,17 @@ export class UsageReported extends Checker {
       history.getWindowStart(isolate.clock, now),
       history.orders.resetBefore(now)?.at ?? 0,
     );
-    const share = account.leases.all.get(record.source);
+    const leases = this.#findLeases(history);
+    const share = leases?.all.get(record.source);
     // The charges of a source whose record was folded into the summary still count.
-    const known =
-      account.leases.foldedUntil > now ? (this.#charged.get(record.source) ?? 0) : leaseRequest.confirmed;
+    const isFolded =
+      leases !== undefined && leases.foldedUntil > now && this.#countSources(history) > SOURCES_MAX;
+    const known = isFolded ? (this.#charged.get(record.source) ?? 0) : leaseRequest.confirmed;
     const counted = share === undefined ? known : getCeiling(share);
     const unreported = Math.min(own(0, since), leaseRequest.spent + own(last.admissions, since) - counted);
-    const isClaimed = isolate.clients.getClaimEnd(record.slot) > isolate.now();
+    // The isolate may also know of a claim from a hub's table.
+    const announcedEnd = this.#claimEnds.get(`${isolate.name} ${history.account}`) ?? 0;
+    const isClaimed = Math.max(announcedEnd, isolate.clients.getClaimEnd(record.slot)) > isolate.now();
     const allowance = isClaimed ? 0 : Math.min(rule.threshold - 1, this.truth.getUnreportedAllowance(rule));
     if (unreported > allowance) {
       this.fail(
@@ -166,9 +199,18 @@ export class UsageReported extends Checker {
     }
   }
 
-  #findAccount(history: ClientHistory): Account | undefined {
-    const accounts = this.truth.findOwner(history)?.current?.accounts.values() ?? [];
-    return [...accounts].find(({ policy, key }) => getAccountName({ rule: policy, key }) === history.account);
+  #countSources({ account }: ClientHistory): number {
+    return [...this.#last.values()].filter(({ leaseRequest }) => getAccountName(leaseRequest) === account)
+      .length;
+  }
+
+  /** Returns the lease records in the owner's memory, or else those in its row. */
+  #findLeases(history: ClientHistory): Account["leases"] | undefined {
+    const owner = this.truth.findOwner(history);
+    const loaded = [...(owner?.current?.accounts.values() ?? [])].find(
+      (one) => this.truth.findHistory(one) === history,
+    );
+    return (loaded ?? decodeRow(owner?.rows.get(history.account)))?.leases;
   }
 }
 

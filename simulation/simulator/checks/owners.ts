@@ -9,9 +9,11 @@ import { decodeRow, encodeRow } from "../../../shared/owner/row.ts";
 import { GRANT_TTL, type LeaseReply, type LeaseRequest } from "../../../shared/protocol/messages.ts";
 import { dependsOnResponse, RESPONSE_TIME_MAX } from "../../../shared/rules/costs/response-cost.ts";
 import { type EpochMs, NEVER, windowAt } from "../../../shared/time.ts";
+import type { Clock } from "../clock.ts";
 import { type ExecutedCommand, type Owner, sumLeases } from "../owner.ts";
 import { getCapacity } from "./capacity.ts";
 import { Checker } from "./checker.ts";
+import type { ClientHistory } from "./ground-truth.ts";
 
 /** After every grant, the usage in the last window plus all unused leases is within the limit. */
 export class GrantsWithinLimit extends Checker {
@@ -27,6 +29,8 @@ export class GrantsWithinLimit extends Checker {
   readonly #changeIds = new WeakMap<Account, number>();
   /** Each record as it was last checked. Only its isolate's report or a command may reduce its lease. */
   readonly #leases = new WeakMap<LeaseRecord, Pick<LeaseRecord, "seq" | "unused">>();
+  /** The id of the rule change that each lease request has stated, by source and sequence number. */
+  readonly #statedChanges = new Map<string, number>();
 
   override onAccountLoaded(_owner: Owner, account: Account): void {
     const known = this.#of(account);
@@ -42,6 +46,11 @@ export class GrantsWithinLimit extends Checker {
         leaseRequest.credit,
       ]),
     );
+    for (const { source, seq, change, sample } of leaseRequests) {
+      if (change !== undefined && sample === undefined) {
+        this.#statedChanges.set(`${source} ${seq}`, change.id);
+      }
+    }
     // Several lease requests of one isolate may arrive together, in any order. The newest one applies.
     for (const leaseRequest of [...leaseRequests].sort((one, other) => one.seq - other.seq)) {
       for (const account of accounts.values()) {
@@ -76,12 +85,14 @@ export class GrantsWithinLimit extends Checker {
     const now = clock.now();
     const known = this.#of(account);
     let isGranted = false;
+    let statedChangeId = 0;
     for (const [source, share] of account.leases.all) {
       const credit = getCeiling(share);
       const before =
         known.get(source) ?? this.#statedCeilings.get(`${getName(account)} ${source}`) ?? share.spent;
       if (credit > before) {
         isGranted = true;
+        statedChangeId = Math.max(statedChangeId, this.#statedChanges.get(`${source} ${share.seq}`) ?? 0);
       }
       known.set(source, credit);
       this.#checkLease(source, share);
@@ -92,15 +103,41 @@ export class GrantsWithinLimit extends Checker {
     const isBanned = !isLifted && lastBanEnd > now;
     this.#changeIds.set(account, changeId);
     this.#lastBanEnd.set(account, getBannedUntil(account));
-    const rule = this.truth.byAccount(getName(account))?.rule;
-    const counted = countUsage(account, rule === undefined || dependsOnResponse(rule), now);
-    const max = isBanned ? 0 : getCapacity(getQuota(account));
-    if (isGranted && counted > max) {
+    if (!isGranted) {
+      return;
+    }
+
+    const history = this.truth.findHistory(account);
+    const counted = countUsage(account, history === undefined || dependsOnResponse(history.rule), now);
+    const ordered = history === undefined ? 0 : this.#getMaxCapacity(history, account, statedChangeId, clock);
+    // An owner also has to keep to a lower limit that it has adopted.
+    const max = isBanned ? 0 : Math.min(ordered, getCapacity(getQuota(account)));
+    if (counted > max) {
       this.fail(
-        `the owner of ${this.truth.byAccount(getName(account))?.client} under ${account.policy.name} made a grant, ` +
+        `the owner of ${history?.client} under ${account.policy.name} made a grant, ` +
           `although usage and leases total ${counted} of ${max}`,
       );
     }
+  }
+
+  /** Returns the highest capacity that the rule, its changes from `changeId` on, and the commands allow now. */
+  #getMaxCapacity({ changes }: ClientHistory, account: Account, changeId: number, clock: Clock): number {
+    const now = clock.now();
+    // A limit that has ended stays ended if the clock is set back.
+    const latest = now + Math.ceil(clock.setBackMs);
+    const { override } = this.truth.getStandingOrders(account);
+    if (override !== undefined && override.until > latest) {
+      return override.capacity;
+    }
+
+    const possible = changes.made.map(({ change }) => change).filter(({ id }) => id >= changeId);
+    const mayBeDeployed = changeId === 0 || possible.some(({ until }) => until <= latest);
+    const limits = [
+      ...(override !== undefined && override.until > now ? [override] : []),
+      ...possible.filter(({ until }) => until > now).map((change) => changes.getLimit(change)),
+      ...(mayBeDeployed ? [changes.getLimit()] : []),
+    ];
+    return Math.max(...limits.map(({ capacity }) => capacity));
   }
 
   /** The sum of the leases comes from the owner's own records, so it cannot show that the owner has forgotten one. */

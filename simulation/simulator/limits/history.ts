@@ -318,6 +318,8 @@ export class History extends Observer {
       return;
     }
     const { isolate, ledger } = sent;
+    ledger.held.recordReply(leaseRequest, reply, this.now);
+
     // A request replaces the limits that had reached the owner before it left. Without a number, it keeps the last one.
     const replacesLimit = leaseRequest.want.length > 0 && leaseRequest.keepsLimit !== true;
     for (const rate of replacesLimit ? ledger.rates : []) {
@@ -360,6 +362,7 @@ export class History extends Observer {
   override onLeaseRequestsReceived(_accounts: Accounts, leaseRequests: readonly LeaseRequest[]): void {
     for (const leaseRequest of leaseRequests) {
       this.#addRate(leaseRequest);
+      this.findLedger(leaseRequest.key)?.held.recordRequest(leaseRequest, this.now);
     }
   }
 

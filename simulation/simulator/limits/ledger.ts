@@ -1,6 +1,7 @@
 /** The exact record of one client in a limit world: its requests, what was allowed, and the commands that were carried out for it. */
 import type { RequestLimit } from "../../../shared/protocol/limit.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
+import { HeldQuota } from "../checks/held-quota.ts";
 import type { Isolate } from "../isolate.ts";
 import type { ExecutedCommand } from "../owner.ts";
 
@@ -103,6 +104,7 @@ export class Ledger {
   readonly refunds: Refund[] = [];
   readonly overrides: ManualOverride[] = [];
   readonly holdings: Holding[] = [];
+  readonly held: HeldQuota = new HeldQuota();
   /** When the counter was reset or set. */
   readonly resets: number[] = [];
   readonly topUps: TopUp[] = [];

@@ -41,7 +41,12 @@ export class Adjustments extends LimitChecker {
       isDuplicate ? "repeated" : (action.type as "top-up" | "set-count" | "refund")
     ] += 1;
     const { result } = reply;
-    const held = done.granted + done.leased;
+    const { window } = history.shape;
+    const { reserved, leased } = ledger.held.getAt(
+      at,
+      at - window - history.getDrift(ledger, at - 2 * window),
+    );
+    const held = reserved + leased;
     const problem =
       (isReused ? "was accepted, although its key had another amount" : undefined) ??
       (isDuplicate === (result.duplicate === true) ? undefined : `has duplicate: ${result.duplicate}`) ??
