@@ -476,3 +476,15 @@ describe("in an outage", () => {
     },
   );
 });
+
+it("lists a ban from before an edit even if the hub's first frame is late", async () => {
+  const env = { KEY_SECRET: FIRST };
+  const site = await deploy({ rules: { api: fixed }, env, objectStartMs: [1_500, 1_500] });
+  const { code } = createFrontEnds(() => site.startIsolate());
+  await code("block", "api", "ann", "forever");
+  await site.advance(MINUTE);
+  await site.redeploy({ rules: { api: { ...fixed, window: "2h" } } });
+  await site.advance(HOUR);
+
+  expect((await code("listBlocks")).blocks).toMatchObject([{ rule: "api", until: "forever" }]);
+});

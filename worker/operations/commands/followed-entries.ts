@@ -1,9 +1,14 @@
 /** Adds the entries of earlier groups to the lists. They are in force, although their clients have not brought them along yet. */
+import type { Env } from "../../../platform/env.ts";
+import { getHub } from "../../../platform/hub.ts";
 import { type EarlierGroup, getHashId } from "../../../shared/entries/earlier-groups.ts";
 import { KeyHasher } from "../../../shared/keys/key.ts";
+import type { Region } from "../../../shared/places/region.ts";
 import { type ListQuery, PAGE_SIZE_MAX, type StoredEntry } from "../../../shared/protocol/list-entries.ts";
 import { canHaveCredits } from "../../../shared/rules/costs/credits.ts";
 import { isHashedSiteVersion, SITE_VERSION } from "../../../shared/rules/lists/site-bans.ts";
+import type { Limiter } from "../../engine/limiter.ts";
+import { callWithTimeout } from "../../engine/owners/command.ts";
 import type { WaitUntilContext } from "../../engine/owners/wait-until.ts";
 import type { RuleHandle } from "../../engine/rule-handle.ts";
 import type { RuleLookup } from "../rule-names.ts";
@@ -17,6 +22,8 @@ interface FollowedGroups {
 }
 
 interface Selection {
+  readonly env: Env;
+  readonly region: Region;
   readonly rules: RuleLookup;
   readonly counters: readonly RuleHandle[];
   readonly hasSiteBans: boolean;
@@ -26,14 +33,32 @@ interface Selection {
 const listGroups = ({ limiter, index }: RuleHandle): readonly EarlierGroup[] =>
   limiter.groups.listEarlier(index).filter(({ isListed }) => isListed);
 
+/** A request stops waiting for a slow hub's first frame, but without its groups a list would be incomplete. */
+async function loadLateGroups(env: Env, region: Region, limiters: readonly Limiter[]): Promise<void> {
+  const late = limiters.filter(({ groups, hasHub }) => hasHub && !groups.hasReply);
+  if (late.length === 0) {
+    return;
+  }
+
+  // A hub of version 0.10.0 has no groups. If the hub is down, reading the list fails too.
+  const ask = callWithTimeout("the region's hub", async () => getHub(env, region).exchangeGroups([]));
+  const list = await ask.catch(() => undefined);
+  for (const { groups } of late) {
+    if (list !== undefined && !groups.hasReply) {
+      groups.receive(list);
+    }
+  }
+}
+
 /** Returns `undefined` if no earlier group has entries. */
 export async function listFollowedGroups(
-  { rules, counters, hasSiteBans, background }: Selection,
+  { env, region, rules, counters, hasSiteBans, background }: Selection,
   warnsOfPrevious: boolean,
 ): Promise<FollowedGroups | undefined> {
   const { limiter: first } = rules.handles[0] as RuleHandle;
   const limiters = new Set([...counters.map(({ limiter }) => limiter), ...(hasSiteBans ? [first] : [])]);
   await Promise.all(Array.from(limiters, (limiter) => limiter.catchUp(background)));
+  await loadLateGroups(env, region, [...limiters]);
 
   const previous = warnsOfPrevious ? first.groups.previousSecret : undefined;
   const getSiteId = (keys: Uint32Array): string => getHashId(new KeyHasher(keys, SITE_VERSION));
