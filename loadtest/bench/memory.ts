@@ -23,10 +23,8 @@ interface Traffic {
 const WARM_UP: Traffic = { quiet: 1_000, busy: 100, requests: 20 };
 
 const CASES = {
-  fewQuiet: { quiet: 30_000, busy: 0, requests: 0 },
   quiet: { quiet: 1_000_000, busy: 0, requests: 0 },
   moreQuiet: { quiet: 10_000_000, busy: 0, requests: 0 },
-  busy: { quiet: 0, busy: 30_000, requests: 20 },
   both: { quiet: 1_000_000, busy: 30_000, requests: 20 },
   fullHistories: { quiet: 1_000_000, busy: 30_000, requests: 70 },
 } satisfies Record<string, Traffic>;
@@ -98,10 +96,6 @@ export const bench = (): Promise<Outcome> =>
         megabytes.moreQuiet / megabytes.quiet,
         1.05,
       ),
-      atMost(
-        "30,000 clients take at most 16 MB more above their threshold than below it",
-        megabytes.busy - megabytes.fewQuiet,
-        16,
-      ),
+      atMost("30,000 clients above their threshold add at most 16 MB", megabytes.both - megabytes.quiet, 16),
     ]);
   });

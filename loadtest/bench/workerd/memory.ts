@@ -26,6 +26,9 @@ const RESPONSE = { status: 200, header: () => null };
 const GROUP = 100;
 const GROUP_MS = 2_000;
 
+/** At this pace, the quiet clients of one window make the table grow to its full size. */
+const QUIET_GAP_MS = 1;
+
 /** The owners become garbage after each request, and only this remains. */
 const kept: ClientStore[] = [];
 
@@ -50,7 +53,9 @@ function fill(quiet: number, busy: number, requests: number): ClientStore {
 
   for (let client = busy; client < busy + quiet; client++) {
     send(client);
+    scheduler.runUntil(scheduler.now + QUIET_GAP_MS);
   }
+
   for (let first = 0; first < busy; first += GROUP) {
     for (let round = 0; round < requests; round++) {
       for (let client = first; client < first + GROUP; client++) {
