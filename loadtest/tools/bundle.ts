@@ -16,8 +16,8 @@ import {
 const HELP = `npm run bundle
 
 Bundles Workers with \`wrangler deploy --dry-run\`, and fails if one is over its size limit. They are the repository's
-proxy Worker, and the projects that \`onecount init\` creates from the packed package, with and without
---separate-objects. Each project is measured as created, which is minified, and with Wrangler's defaults. For
+proxy Worker, and the projects that \`onecount init\` creates from the packed package, plain, with
+--separate-objects and with --dashboard. Each project is measured as created, which is minified, and with Wrangler's defaults. For
 --service, it measures what the client adds to the project as created.
 `;
 
@@ -34,7 +34,7 @@ await runCli(async () => {
         tooLarge.push(name);
       }
     };
-    const measureInit = async (id: "init" | "separate", ...flags: string[]): Promise<void> => {
+    const measureInit = async (id: "init" | "separate" | "dashboard", ...flags: string[]): Promise<void> => {
       const name = ["init", ...flags].join(" ");
       const project = await initProject(folder, id, ...flags);
       await measure(name, project, GZIP_KIB_MAX[id].minified);
@@ -59,6 +59,7 @@ await runCli(async () => {
     const results = await Promise.allSettled([
       measureInit("init"),
       measureInit("separate", "--separate-objects"),
+      measureInit("dashboard", "--dashboard"),
       measureClient(),
       measure("the proxy Worker", ROOT, GZIP_KIB_MAX.proxy),
     ]);

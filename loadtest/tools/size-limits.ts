@@ -4,6 +4,7 @@
 export const GZIP_KIB_MAX = {
   init: { minified: 225, default: 286 },
   separate: { minified: 170, default: 214 },
+  dashboard: { minified: 415, default: 498 },
   client: 11,
   proxy: 294,
 } as const;
