@@ -1,6 +1,6 @@
 /**
  * What the protocol assumes of an isolate's link to its hub: a request subscribes the isolate for a while, frames arrive in order
- * or not at all, and the core is told of every gap. How a Worker achieves that with its requests' contexts is tested in
+ * or not at all, and the core learns of every gap. How a Worker achieves that with its requests' contexts is tested in
  * `test/virtual/hubs/` and `test/virtual/platform/`.
  */
 import { once } from "../../cli/traffic/replay/simulation/scheduler.ts";
