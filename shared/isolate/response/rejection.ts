@@ -44,65 +44,41 @@ export function buildRejectionHeaders(
   return headers;
 }
 
-/**
- * Formats the `Retry-After` header, in whole seconds. The longest delay wins, so it is never less than any
- * rule's `t`. It is at least 1, because 0 would invite an immediate retry.
- */
-export function formatRetryAfter(...seconds: readonly number[]): string {
-  let max = 1;
-  for (const delay of seconds) {
-    max = Math.max(max, Math.ceil(delay));
-  }
-  return `${max}`;
-}
+/** Formats the `Retry-After` header, in whole seconds. It is at least 1, because 0 would invite an immediate retry. */
+export const formatRetryAfter = (seconds: number): string => `${Math.max(1, Math.ceil(seconds))}`;
 
-/**
- * Builds the body of a rejection.
- * @param problem `violated` lists the names of the rules that rejected the request
- */
-export const buildProblemBody = (problem: {
-  title: string;
-  status: number;
-  detail: string;
-  violated: readonly string[];
-}): string =>
-  JSON.stringify({
-    type: QUOTA_EXCEEDED,
-    title: problem.title,
-    status: problem.status,
-    detail: problem.detail,
-    "violated-policies": problem.violated,
-  });
+/** @param title must be the status's standard phrase, because the type is `about:blank` (RFC 9457 §4.2.1) */
+const buildProblemBody = (title: string, status: number, detail: string): string =>
+  JSON.stringify({ type: "about:blank", title, status, detail });
 
 /** The body of a 503: the owner could not be reached, and the rule has `on_failure = "closed"`. */
 export const buildUnavailableBody = (detail: string): string =>
-  // With `about:blank`, the title has to be the status's standard phrase (RFC 9457 §4.2.1).
-  JSON.stringify({ type: "about:blank", title: "Service Unavailable", status: 503, detail });
+  buildProblemBody("Service Unavailable", 503, detail);
 
 /** The body of a 403: the client is on the rule's `deny` list. */
-export const buildForbiddenBody = (detail: string): string =>
-  JSON.stringify({ type: "about:blank", title: "Forbidden", status: 403, detail });
+export const buildForbiddenBody = (detail: string): string => buildProblemBody("Forbidden", 403, detail);
 
 /** The body of a 411: a rule limits uploaded bytes, and the request does not state its length. */
 export const buildLengthRequiredBody = (): string =>
-  JSON.stringify({
-    type: "about:blank",
-    title: "Length Required",
-    status: 411,
-    detail: "Uploads are limited by their size. Send a Content-Length header.",
-  });
+  buildProblemBody(
+    "Length Required",
+    411,
+    "Uploads are limited by their size. Send a Content-Length header.",
+  );
 
 /** The body of a 413: a rule limits uploaded bytes, and the request has more than its `cost.max`. */
 export const buildContentTooLargeBody = (max: number): string =>
-  JSON.stringify({
-    type: "about:blank",
-    title: "Content Too Large",
-    status: 413,
-    detail: `An upload can have at most ${max} bytes.`,
-  });
+  buildProblemBody("Content Too Large", 413, `An upload can have at most ${max} bytes.`);
 
+/** @param policy the name of the rule that rejected the request */
 export const buildQuotaExceededBody = (policy: string, detail: string, status = 429): string =>
-  buildProblemBody({ title: "Quota exceeded", status, detail, violated: [policy] });
+  JSON.stringify({
+    type: QUOTA_EXCEEDED,
+    title: "Quota exceeded",
+    status,
+    detail,
+    "violated-policies": [policy],
+  });
 
 export const describeOutage = (rule: string): string =>
   `The rate limit "${rule}" cannot be checked now. Try again later.`;

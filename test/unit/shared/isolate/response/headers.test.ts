@@ -12,7 +12,7 @@ import {
   type RemainingQuota,
 } from "../../../../../shared/isolate/response/headers.ts";
 import {
-  buildProblemBody,
+  buildQuotaExceededBody,
   buildUnavailableBody,
   formatRetryAfter,
 } from "../../../../../shared/isolate/response/rejection.ts";
@@ -123,10 +123,8 @@ describe("the RateLimit and RateLimit-Policy headers", () => {
   });
 });
 
-it("Retry-After is the longest wait in seconds, rounded up, at least 1, and never less than any rule's t parameter", () => {
-  expect([[36.001], [2, 37, 5], [0], [], [-5]].map((times) => formatRetryAfter(...times))).toEqual([
-    ...["37", "37", "1", "1", "1"],
-  ]);
+it("Retry-After is the wait in seconds, rounded up, at least 1, and never less than any rule's t parameter", () => {
+  expect([36.001, 37, 0, -5].map(formatRetryAfter)).toEqual(["37", "37", "1", "1"]);
   fc.assert(
     fc.property(fc.integer({ min: 0, max: 1e10 }), (ms) => {
       const [, t] = formatRateLimitHeader([createQuota("a", 0, ms / 1_000)], NOW).split("t=");
@@ -137,8 +135,8 @@ it("Retry-After is the longest wait in seconds, rounded up, at least 1, and neve
 
 it("a 429 body has the registered problem type and the violated policies, and a 503 body has the type about:blank", () => {
   const detail = 'Wait 37 s, "you".';
-  const fields = { title: "Too many requests", status: 429, detail };
-  expect(JSON.parse(buildProblemBody({ ...fields, violated: ["login"] }))).toEqual({
+  const fields = { title: "Quota exceeded", status: 429, detail };
+  expect(JSON.parse(buildQuotaExceededBody("login", detail))).toEqual({
     type: "https://iana.org/assignments/http-problem-types#quota-exceeded",
     ...fields,
     "violated-policies": ["login"],
