@@ -339,13 +339,6 @@ export class ClientStore {
     );
   }
 
-  /** Returns the rule's current threshold in this isolate, for display. */
-  getThreshold(ruleIndex: number, now: EpochMs): number {
-    const limits = this.localLimits[ruleIndex] as LocalLimits;
-    limits.refresh(now);
-    return 1 + limits.reportThreshold;
-  }
-
   /** Like `getOrCreateRecord`, for the client in a table slot. */
   openRecord(slot: number, key: string, label: string | undefined, now: EpochMs): Client | undefined {
     const existing = this.getRecordAt(slot);
