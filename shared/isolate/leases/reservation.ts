@@ -68,17 +68,18 @@ export class Reservations {
 
   /** Returns false if the reservation was already released or belongs to another set. */
   release(reservation: Reservation): boolean {
-    const wasPresent = this.#all?.delete(reservation) === true;
-    if (wasPresent) {
-      this.cost -= reservation.cost;
+    if (!this.#all?.delete(reservation)) {
+      return false;
     }
-    if (wasPresent && reservation.isOpen) {
+
+    this.cost -= reservation.cost;
+    if (reservation.isOpen) {
       this.open -= reservation.cost;
     }
-    if (wasPresent && reservation.grant !== undefined) {
+    if (reservation.grant !== undefined) {
       reservation.grant.held -= reservation.cost;
     }
-    return wasPresent;
+    return true;
   }
 
   /** Releases and returns the reservations that have expired. */
