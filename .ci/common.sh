@@ -23,7 +23,7 @@ select_parts() {
   done
 }
 
-# Runs a command, and prints its duration. All durations are printed again when the script ends.
+# Runs a command, and prints its duration. All durations are printed again if the script succeeds.
 step() {
   local started=$SECONDS line
   current_step="$*"
@@ -36,10 +36,13 @@ step() {
 }
 durations=
 
+# After a failure, the log must end with its cause, because people and log viewers often read only the end.
 finish() {
-  local status=$?
-  printf '\n%s%5d s  in total\n' "$durations" "$SECONDS"
-  [ "$status" = 0 ] || echo "FAILED: $current_step" >&2
+  if [ $? = 0 ]; then
+    printf '\n%s%5d s  in total\n' "$durations" "$SECONDS"
+  else
+    echo "FAILED after $SECONDS s: $current_step" >&2
+  fi
 }
 
 # Installed projects go into memory if there is enough space, because deleting their files from a disk takes minutes.
