@@ -26,8 +26,8 @@ def adjust(value):
         # A valid wait can last 15 minutes.
         if type(value.get("waitMs")) in (int, float) and 20 < value["waitMs"] <= 900_000:
             value["waitMs"] = 20
-        adjust(value.get("all"))
-        adjust(value.get("requests"))
+        for name in ("all", "requests", "clients"):
+            adjust(value.get(name))
 
 
 @schemathesis.hook
