@@ -79,14 +79,14 @@ export async function listClaims(
 ): Promise<readonly Claim[]> {
   const byVersion = new Map(handles.map((handle) => [handle.rule.version, handle]));
   const first = handles[0]?.limiter;
-  await first?.catchUp(scope.background);
+  await first?.catchUpFully(scope.background);
   // Only the isolates know the clients that a banned network or a site-wide ban rejects.
   if (first?.networks.isEmpty === false) {
     await hubs.collectReports();
   }
   const views = await hubs.fetchClaims(handles.map(({ rule }) => rule));
   const limiters = new Set(views.map(({ ruleVersion }) => byVersion.get(ruleVersion)?.limiter));
-  await Promise.all(Array.from(limiters, (limiter) => limiter?.catchUp(scope.background)));
+  await Promise.all(Array.from(limiters, (limiter) => limiter?.catchUpFully(scope.background)));
 
   const clients = views.flatMap((view) => {
     const handle = byVersion.get(view.ruleVersion);
@@ -141,7 +141,7 @@ export async function addHiddenBans(
   const view = views.find(({ key }) => key === call.key);
   const handle = handles.find(({ rule }) => rule.version === view?.ruleVersion) ?? (handles[0] as RuleHandle);
   const hashed = toCounter(handle, view ?? { key: call.key });
-  await handle.limiter.catchUp(scope.background);
+  await handle.limiter.catchUpFully(scope.background);
   const { bans } = await (await prepareBanSearch(scope, hubs, [hashed]))(hashed, view);
   if (bans.length === 0) {
     return outcome;

@@ -151,7 +151,7 @@ export async function fetchStatuses(
 ): Promise<readonly (ClientStatus | null)[]> {
   const counters = queries.flatMap((query) => query.counters);
   const limiters = new Set(counters.map(({ handle }) => handle.limiter));
-  await Promise.all(Array.from(limiters, (limiter) => limiter.catchUp(scope.background)));
+  await Promise.all(Array.from(limiters, (limiter) => limiter.catchUpFully(scope.background)));
 
   const finder = new BanFinder(scope, counters, networks);
   const fetchStatus = async (query: ResolvedQuery): Promise<ClientStatus | null> => {

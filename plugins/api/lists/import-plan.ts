@@ -20,6 +20,7 @@ import {
 } from "../../../worker/operations/bans/network-commands.ts";
 import {
   findSiteBypass,
+  listSiteTargets,
   parseAddress,
   resolveSiteTarget,
   toSiteCommand,
@@ -111,15 +112,13 @@ export function planEntry(
   // An export can have bans from the reserve, and has to be restored whole.
   const isImported = !isExported;
   if (entry.rule === WHOLE_SITE) {
-    const command = planSiteBan(importer, entry, { kind, confirm: confirm || isExported }, createAction);
-    return [
-      {
-        position,
-        command: { ...command, isImported },
-        retirement: kind === "block" ? planRetirement(importer, entry) : undefined,
-        note: kind === "block" ? findSiteBypass(importer, key) : undefined,
-      },
-    ];
+    const commands = planSiteBan(importer, entry, { kind, confirm: confirm || isExported }, createAction);
+    return commands.map((command) => ({
+      position,
+      command: { ...command, isImported },
+      retirement: kind === "block" ? planRetirement(importer, entry) : undefined,
+      note: kind === "block" ? findSiteBypass(importer, key) : undefined,
+    }));
   }
   const range = parseNetwork(key);
   // A range within one client may have been banned as that client or as a network, so both bans are lifted.
@@ -165,7 +164,7 @@ function planSiteBan(
   entry: Entry,
   order: { readonly kind: string; readonly confirm: boolean },
   createAction: (handle: RuleHandle) => CommandAction,
-): NetworkCommand {
+): readonly NetworkCommand[] {
   if (order.kind === "override") {
     throw new BadRequest(`rule: ${quote(WHOLE_SITE)} has only bans`);
   }
@@ -181,7 +180,9 @@ function planSiteBan(
       "the entry's address was hashed with another secret. Set KEY_SECRET_PREVIOUS to the secret of the exported Worker",
     );
   }
-  return toSiteCommand(importer, target, createAction(handle), hashId);
+
+  const targets = order.kind === "unban" ? listSiteTargets(handle.limiter, key, target) : [target];
+  return targets.map((one) => toSiteCommand(importer, one, createAction(handle), hashId));
 }
 
 export function planBalance(importer: Importer, item: unknown): Omit<BalanceJob, "position"> {

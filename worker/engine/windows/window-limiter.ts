@@ -60,8 +60,8 @@ export class WindowLimiter extends Limiter {
     }
   }
 
-  override catchUp(ctx: WaitUntilContext): Promise<void> | undefined {
-    const waits = [this.#base.catchUp(ctx), super.catchUp(ctx)];
+  override catchUp(ctx: WaitUntilContext, extraMs?: number): Promise<void> | undefined {
+    const waits = [this.#base.catchUp(ctx, extraMs), super.catchUp(ctx, extraMs)];
     const inherit = (): undefined => void this.#inheritChange(epochMs(Date.now()));
     return waits.some(Boolean) ? Promise.all(waits).then(inherit) : inherit();
   }

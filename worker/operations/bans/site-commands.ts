@@ -241,7 +241,12 @@ function findHashDoubt({ rules }: Scope, key: string): string | undefined {
 }
 
 /** An address may also have been banned by its hash under a rule, under another `KEY_DISPLAY`, or under an earlier secret. */
-function listEntries(limiter: Limiter, client: ClientAddress, own: SiteTarget): readonly SiteTarget[] {
+export function listSiteTargets(limiter: Limiter, key: string, own: SiteTarget): readonly SiteTarget[] {
+  const client = parseAddress(key);
+  if (client === undefined) {
+    return [own];
+  }
+
   const others = limiter.siteBans
     .findByAddress(client, Date.now())
     // A zone shares its address with other zones.
@@ -259,7 +264,7 @@ export async function listOwnBans(scope: Scope, key: string): Promise<readonly N
 
   const { handles } = scope.rules;
   const limiters = new Set(handles.map(({ limiter }) => limiter));
-  await Promise.all([...limiters].map((limiter) => limiter.catchUp(scope.background)));
+  await Promise.all([...limiters].map((limiter) => limiter.catchUpFully(scope.background)));
 
   // A zone shares its address with other zones.
   const isOwn = ({ network }: FoundBan): boolean =>
@@ -296,15 +301,14 @@ export async function commandSite(
   const { siteBans } = limiter;
   const { who } = call;
   if (order.kind !== "block" || order.replace) {
-    await limiter.catchUp(background);
+    await limiter.catchUpFully(background);
   }
   const key = await resolveClientHash(scope, call.key);
   const label = key === call.key ? undefined : call.key;
   const own = resolveSiteTarget(scope, key, order);
-  const client = parseAddress(key);
   const findBans = (entry: SiteEntry) => findSiteBans(limiter, key, entry);
   const isAddition = order.kind === "block" && !order.replace;
-  const targets = client && !isAddition ? listEntries(limiter, client, own) : [own];
+  const targets = isAddition ? [own] : listSiteTargets(limiter, key, own);
   const action = toAction(order);
   const stamp = "until" in action && {
     stamp: { ...handle.createStamp(caller.by, who, getReason(order)), ...(label && { label }) },

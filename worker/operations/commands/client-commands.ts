@@ -41,6 +41,7 @@ import { warnIfUnmatched } from "../keys/unmatched-keys.ts";
 import { describeDuration, describeKeys, runAudited } from "./audit.ts";
 import {
   ANNOUNCEMENT_WAIT_MS,
+  BAN_MAY_BE_MISSED,
   type ClientCall,
   type ClientCommand,
   type ClientOutcome,
@@ -109,7 +110,7 @@ async function listCommandTargets(scope: Scope, call: ClientCall, order: ClientC
     (caller.frontEnd.isOperator &&
       (order.kind === "inspect" || screenCall({ ...call, rule }).addresses.length > 0));
   if (needsHub && !("seconds" in order)) {
-    await handle.limiter.catchUp(background);
+    await handle.limiter.catchUpFully(background);
   }
 
   const [network, ...others] = listNetworkTargets(scope, call, order);
@@ -150,7 +151,7 @@ async function liftOwnRange(scope: Scope, call: ClientCall, target: Counter): Pr
   }
 
   const { limiter } = handle;
-  await limiter.catchUp(background);
+  await limiter.catchUpFully(background);
   if (limiter.networks.findByRange(rule, range, Date.now()).at(-1)?.network !== range.text) {
     return false;
   }
@@ -203,9 +204,29 @@ interface ResolvedCommand {
  */
 export async function command(
   scope: Scope,
-  supplied: ClientCall,
+  call: ClientCall,
   order: ClientCommand,
   getWindowScope = (): Scope => scope,
+): Promise<ClientOutcome> {
+  if (order.kind !== "unban") {
+    return runCommand(scope, call, order, getWindowScope);
+  }
+
+  const { rules, background } = scope;
+  const [handle] = call.rule === WHOLE_SITE ? rules.handles : rules.listByName(call.rule);
+  const hasCaughtUp = await handle?.limiter.catchUpFully(background);
+  const outcome = await runCommand(scope, call, order, getWindowScope);
+  if (!hasCaughtUp && !outcome.found) {
+    throw new Unavailable(BAN_MAY_BE_MISSED);
+  }
+  return outcome;
+}
+
+async function runCommand(
+  scope: Scope,
+  supplied: ClientCall,
+  order: ClientCommand,
+  getWindowScope: () => Scope,
 ): Promise<ClientOutcome> {
   if (supplied.rule === WHOLE_SITE) {
     const outcome = await commandSite(scope, supplied, order);
@@ -382,7 +403,7 @@ async function addRejections(
 
   const inspect = async (call: ClientCall): Promise<readonly CounterOutcome[]> => {
     const scope = getScope();
-    await scope.rules.listByName(call.rule)[0].limiter.catchUp(scope.background);
+    await scope.rules.listByName(call.rule)[0].limiter.catchUpFully(scope.background);
     // In code, every key is valid. So this finds banned networks under a rule that never counts by IP address.
     const inCode = { ...scope, caller: { ...scope.caller, frontEnd: LIBRARY } };
     const own = await commandUnlogged(inCode, call, { kind: "inspect", confirm: true });
@@ -505,7 +526,7 @@ async function sendToNetwork(
   const stamp = "until" in action && { stamp: handle.createStamp(caller.by, who, reason) };
   const order = toNetworkCommand(target, { ...action, ...stamp });
   if (order.kind !== "ban" || !order.keepsLonger) {
-    await handle.limiter.catchUp(background);
+    await handle.limiter.catchUpFully(background);
   }
   const reply = await commandNetworks(scope, addEarlierVersions(target, order));
   const { ban, found } = joinResults(reply.results);

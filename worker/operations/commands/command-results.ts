@@ -17,6 +17,9 @@ import type { NetworkOption, Seconds } from "./command-types.ts";
 /** How long `block` may wait for the ban's announcement. */
 export const ANNOUNCEMENT_WAIT_MS = 3_000;
 
+/** Only the hub knows whether a ban is stored under an earlier rule id, an earlier secret or a hash. */
+export const BAN_MAY_BE_MISSED = "the hub did not reply, so a ban may not have been found; repeat the call";
+
 export type ClientCommand =
   | (NetworkOption & { readonly kind: "inspect" | "reset" | "unblock" | "unban" })
   | (NetworkOption & {

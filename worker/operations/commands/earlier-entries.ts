@@ -94,7 +94,7 @@ export async function sendToAllGroups(
   const entry = getReplacedEntry(action);
   // An idle isolate may not know of a new group. That would repeat a purchase, or leave a ban there.
   if (entry !== undefined || isPurchase(action)) {
-    await counter.handle.limiter.catchUp(scope.background);
+    await counter.handle.limiter.catchUpFully(scope.background);
   }
 
   // A ban is too urgent to depend on other owners. Of it and an earlier one, the longer one applies anyway.

@@ -33,7 +33,7 @@ interface Selection {
 const listGroups = ({ limiter, index }: RuleHandle): readonly EarlierGroup[] =>
   limiter.groups.listEarlier(index).filter(({ isListed }) => isListed);
 
-/** A request stops waiting for a slow hub's first frame, but without its groups a list would be incomplete. */
+/** A hub that is too slow for a connection can still answer a call. Without its groups, a list would be incomplete. */
 async function loadLateGroups(env: Env, region: Region, limiters: readonly Limiter[]): Promise<void> {
   const late = limiters.filter(({ groups, hasHub }) => hasHub && !groups.hasReply);
   if (late.length === 0) {
@@ -57,7 +57,7 @@ export async function listFollowedGroups(
 ): Promise<FollowedGroups | undefined> {
   const { limiter: first } = rules.handles[0] as RuleHandle;
   const limiters = new Set([...counters.map(({ limiter }) => limiter), ...(hasSiteBans ? [first] : [])]);
-  await Promise.all(Array.from(limiters, (limiter) => limiter.catchUp(background)));
+  await Promise.all(Array.from(limiters, (limiter) => limiter.catchUpFully(background)));
   await loadLateGroups(env, region, [...limiters]);
 
   const previous = warnsOfPrevious ? first.groups.previousSecret : undefined;
