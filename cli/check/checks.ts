@@ -1,5 +1,5 @@
 /** The table of checks. Warnings and notes are printed in the order of its rows. */
-import type { Check, RuleCheck } from "./check-types.ts";
+
 import { analyticsCheck } from "./config-warnings/analytics.ts";
 import { betterAuthCheck } from "./config-warnings/better-auth.ts";
 import { cacheCheck } from "./config-warnings/cache.ts";
@@ -24,7 +24,9 @@ import {
   rpcCheck,
   unrunnableCheck,
 } from "./config-warnings/unlimited.ts";
-import type { Warning } from "./findings.ts";
+import type { Check, RuleCheck } from "./context/check-types.ts";
+import type { Warning } from "./context/findings.ts";
+import type { RuleWithPlans } from "./context/rule-groups.ts";
 import { forEachRule, runRuleChecks } from "./for-each-rule.ts";
 import { accessListCheck } from "./rule-warnings/access-lists.ts";
 import { candidateCheck } from "./rule-warnings/candidates.ts";
@@ -38,7 +40,6 @@ import { overLimitCheck } from "./rule-warnings/over-limit.ts";
 import { overspendingCheck } from "./rule-warnings/overspending.ts";
 import { signalCheck } from "./rule-warnings/request-signal.ts";
 import { routeCheck } from "./rule-warnings/routes.ts";
-import type { RuleWithPlans } from "./rule-warnings/rule-groups.ts";
 import { idEffectCheck, unusedIdCheck } from "./rule-warnings/rule-ids.ts";
 import { ruleEffectCheck } from "./rule-warnings/rule-notes.ts";
 import { answeredByFilesCheck, staticAssetCheck } from "./rule-warnings/static-assets.ts";

@@ -1,10 +1,10 @@
 /** Runs the checks of single rules. */
 import { formatFieldPath } from "../../shared/rules/parsing/rule-problem.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import type { Check, RuleCheck, RuleTableContext } from "./check-types.ts";
-import { findApplications, getReceiver, withAttemptAccuracy } from "./context.ts";
-import { locateInTable, type Warning } from "./findings.ts";
-import { groupRuleVariants } from "./rule-warnings/rule-groups.ts";
+import type { Check, RuleCheck, RuleTableContext } from "./context/check-types.ts";
+import { findApplications, getReceiver, withAttemptAccuracy } from "./context/context.ts";
+import { locateInTable, type Warning } from "./context/findings.ts";
+import { groupRuleVariants } from "./context/rule-groups.ts";
 
 type RuleChecks = readonly RuleCheck<string>[];
 

@@ -9,7 +9,7 @@ import { formatProblem, parseRules } from "../../shared/rules/rule.ts";
 import { type ConfigFile, readConfigFile } from "../config/config-file.ts";
 import { formatCount } from "../terminal/columns.ts";
 import { fail, formatFileError, parseOptions, runCli } from "../terminal/run.ts";
-import { toConfiguredPath } from "./rule-sets.ts";
+import { toConfiguredPath } from "./context/rule-sets.ts";
 
 const HELP = `Usage: npm run rules -- [FILE.toml] [FILE.json]
 

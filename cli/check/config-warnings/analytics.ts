@@ -2,8 +2,8 @@
 import type { Binding } from "../../config/other-bindings.ts";
 import type { Scope } from "../../config/worker-config.ts";
 import { type CodeAnalysis, listApplicationModules } from "../../source/analysis.ts";
-import type { Check } from "../check-types.ts";
-import type { Warning } from "../findings.ts";
+import type { Check } from "../context/check-types.ts";
+import type { Warning } from "../context/findings.ts";
 import { ANALYTICS_ADVICE } from "./analytics-binding.ts";
 import { PluginImports } from "./plugins.ts";
 

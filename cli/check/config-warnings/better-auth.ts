@@ -4,8 +4,8 @@ import { MIN_BETTER_AUTH, OLD_BETTER_AUTH } from "../../../worker/adapters/bette
 import { findInstalledPackage, readManifest } from "../../config/manifest.ts";
 import { isAtLeast } from "../../config/wrangler-version.ts";
 import { type CodeAnalysis, getModules } from "../../source/analysis.ts";
-import type { Check } from "../check-types.ts";
-import type { Warning } from "../findings.ts";
+import type { Check } from "../context/check-types.ts";
+import type { Warning } from "../context/findings.ts";
 
 type Code = "better-auth-version";
 

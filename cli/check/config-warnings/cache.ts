@@ -2,8 +2,8 @@
 import { quote } from "../../../shared/quote.ts";
 import type { Scope } from "../../config/worker-config.ts";
 import type { CodeAnalysis } from "../../source/analysis.ts";
-import type { Check } from "../check-types.ts";
-import type { Warning } from "../findings.ts";
+import type { Check } from "../context/check-types.ts";
+import type { Warning } from "../context/findings.ts";
 
 type Code = "cached";
 

@@ -2,9 +2,9 @@
 import { quote } from "../../../shared/quote.ts";
 import { parseCorsOrigins } from "../../../worker/engine/config/cors-policy.ts";
 import type { Scope } from "../../config/worker-config.ts";
-import type { Check } from "../check-types.ts";
-import type { Warning } from "../findings.ts";
-import { VARS } from "./variables.ts";
+import type { Check } from "../context/check-types.ts";
+import type { Warning } from "../context/findings.ts";
+import { VARS } from "../context/variables.ts";
 
 type Code = "ignored-origin";
 

@@ -3,8 +3,8 @@ import { quote } from "../../../shared/quote.ts";
 import { isTable } from "../../../shared/rules/parsing/rule-schema.ts";
 import { isRuleTable } from "../../../shared/rules/parsing/rule-table.ts";
 import type { ConfigFile } from "../../config/config-file.ts";
-import type { Check } from "../check-types.ts";
-import type { ConfiguredRuleSet } from "../rule-sets.ts";
+import type { Check } from "../context/check-types.ts";
+import type { ConfiguredRuleSet } from "../context/rule-sets.ts";
 
 function getEnvironmentNotes(
   { config }: ConfigFile,

@@ -9,10 +9,10 @@ import { adviseSecret, type Deployment, type Scopes } from "../../config/deploym
 import { FREE_PLAN } from "../../cost/prices.ts";
 import type { CodeAnalysis } from "../../source/analysis.ts";
 import { formatNumber } from "../../terminal/columns.ts";
-import type { Check } from "../check-types.ts";
-import { isOnAllTraffic } from "./assets.ts";
+import { isOnAllTraffic } from "../context/assets.ts";
+import type { Check } from "../context/check-types.ts";
+import { isInSecretsStore } from "../context/variable-types.ts";
 import { callsItself } from "./unlimited.ts";
-import { isInSecretsStore } from "./variable-types.ts";
 
 const getDeployNotes = ({ checked, withoutRules }: Scopes, { forwards }: CodeAnalysis): readonly string[] => [
   ...getPlainSecretNotes(checked, "KEY_SECRET"),

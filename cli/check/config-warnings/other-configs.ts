@@ -12,8 +12,8 @@ import { findDeployDoubts } from "../../project/deployed-config.ts";
 import type { SharedCode } from "../../project/warning-codes.ts";
 import { tryReadConfigFile } from "../../project/workers.ts";
 import { type CodeAnalysis, findBundledRules } from "../../source/analysis.ts";
-import type { Check, Findings } from "../check-types.ts";
-import type { Located, Warning } from "../findings.ts";
+import type { Check, Findings } from "../context/check-types.ts";
+import type { Located, Warning } from "../context/findings.ts";
 
 /**
  * @param file a Worker's Wrangler configuration

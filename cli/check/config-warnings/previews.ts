@@ -2,8 +2,8 @@
 import { quote } from "../../../shared/quote.ts";
 import { readScopes, type Scope } from "../../config/worker-config.ts";
 import { getObjectsWorker } from "../../project/workers.ts";
-import type { Check } from "../check-types.ts";
-import type { Warning } from "../findings.ts";
+import type { Check } from "../context/check-types.ts";
+import type { Warning } from "../context/findings.ts";
 
 type Code = "shared-objects";
 

@@ -2,9 +2,9 @@
 import { parseTrustedProxies } from "../../../shared/request/proxies.ts";
 import type { Scope } from "../../config/worker-config.ts";
 import type { SharedCode } from "../../project/warning-codes.ts";
-import type { Check } from "../check-types.ts";
-import type { Warning } from "../findings.ts";
-import { VARS } from "./variables.ts";
+import type { Check } from "../context/check-types.ts";
+import type { Warning } from "../context/findings.ts";
+import { VARS } from "../context/variables.ts";
 
 const NAME = "TRUSTED_PROXIES";
 /** Also matches the names that Express and Fastify use. */

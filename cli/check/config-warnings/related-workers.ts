@@ -8,8 +8,8 @@ import { readScopes, type Scope } from "../../config/worker-config.ts";
 import { BUILD_NAME_VARIABLE, formatGuardCommand, isWorkerName } from "../../config/workers-builds.ts";
 import { findObjectsConfig, getObjectsWorker, getOrigin, readNeighbors } from "../../project/workers.ts";
 import { findAuxiliaryBuild } from "../../source/vite-plugin.ts";
-import type { Check, Findings } from "../check-types.ts";
-import type { Warning } from "../findings.ts";
+import type { Check, Findings } from "../context/check-types.ts";
+import type { Warning } from "../context/findings.ts";
 
 /** Whether a Wrangler configuration in a subfolder of the application lacks the guard for Workers Builds. */
 export const isUnguarded = (site: ConfigFile, { file, format, config }: ConfigFile): boolean =>

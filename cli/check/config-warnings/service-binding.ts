@@ -12,9 +12,9 @@ import { analyzeCode, type CodeAnalysis, getModules } from "../../source/analysi
 import { type BindingCall, findBindingCalls } from "../../source/binding-calls.ts";
 import { hasExport } from "../../source/exports.ts";
 import { ModuleGraph } from "../../source/module-graph.ts";
-import type { Check } from "../check-types.ts";
-import type { CheckContext, CheckedRule, Project } from "../context.ts";
-import type { Located, Warning } from "../findings.ts";
+import type { Check } from "../context/check-types.ts";
+import type { CheckContext, CheckedRule, Project } from "../context/context.ts";
+import type { Located, Warning } from "../context/findings.ts";
 import { findRpcWarnings } from "./unlimited.ts";
 
 type Warnings = readonly Located<Warning>[];

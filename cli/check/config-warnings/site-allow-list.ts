@@ -6,11 +6,11 @@ import { getConfiguredName, type Rule } from "../../../shared/rules/rule.ts";
 import type { Scope } from "../../config/worker-config.ts";
 import type { SharedCode } from "../../project/warning-codes.ts";
 import type { SourceLimiter } from "../../source/types.ts";
-import { ALLOW_OPTION } from "../allow-option.ts";
-import type { Check } from "../check-types.ts";
-import { listRules, selectRuleSets } from "../context.ts";
-import type { Warning } from "../findings.ts";
-import { VARS } from "./variables.ts";
+import { ALLOW_OPTION } from "../context/allow-option.ts";
+import type { Check } from "../context/check-types.ts";
+import { listRules, selectRuleSets } from "../context/context.ts";
+import type { Warning } from "../context/findings.ts";
+import { VARS } from "../context/variables.ts";
 
 const NAME = "ONECOUNT_ALLOW";
 

@@ -1,8 +1,8 @@
 /** Warns if `limits.subrequests` is too low for the calls that a request makes for other clients. */
 import { BACKGROUND_CALLS_MAX, SUBREQUESTS_MIN } from "../../../worker/engine/hub/call-limits.ts";
 import type { Scope } from "../../config/worker-config.ts";
-import type { Check } from "../check-types.ts";
-import type { Warning } from "../findings.ts";
+import type { Check } from "../context/check-types.ts";
+import type { Warning } from "../context/findings.ts";
 
 type Code = "subrequest-limit";
 

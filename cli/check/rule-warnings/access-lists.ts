@@ -2,8 +2,8 @@
 import { type IpRange, parseIpRange } from "../../../shared/rules/lists/ip-ranges.ts";
 import { parseHeaderEntry } from "../../../shared/rules/parsing/rule-schema.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
-import type { RuleCheck } from "../check-types.ts";
-import type { Finding } from "./finding.ts";
+import type { RuleCheck } from "../context/check-types.ts";
+import type { Finding } from "../context/finding.ts";
 
 type Code = "tag-deny";
 

@@ -1,8 +1,8 @@
 /** Warns about a candidate that equals its rule. */
 
-import type { RuleCheck } from "../check-types.ts";
-import type { Finding } from "./finding.ts";
-import type { RuleWithPlans } from "./rule-groups.ts";
+import type { RuleCheck } from "../context/check-types.ts";
+import type { Finding } from "../context/finding.ts";
+import type { RuleWithPlans } from "../context/rule-groups.ts";
 
 type Code = "candidate-same";
 

@@ -2,10 +2,10 @@
 import { findPartKind, isNamedKind } from "../../../shared/request/key-part-kinds.ts";
 import { isPattern } from "../../../shared/rules/matching/value-pattern.ts";
 import { isEnforced, type Rule } from "../../../shared/rules/rule.ts";
-import type { RuleCheck } from "../check-types.ts";
-import type { Finding } from "./finding.ts";
+import type { RuleCheck } from "../context/check-types.ts";
+import type { Finding } from "../context/finding.ts";
+import type { RuleWithPlans } from "../context/rule-groups.ts";
 import { coversRule, hasTrustedKey } from "./overlaps.ts";
-import type { RuleWithPlans } from "./rule-groups.ts";
 
 type Code = "missing-skips";
 

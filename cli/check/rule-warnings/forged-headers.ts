@@ -1,7 +1,7 @@
 /** Warns about plans and costs that come from a header, because clients can forge headers. */
 import type { Rule } from "../../../shared/rules/rule.ts";
-import type { RuleCheck } from "../check-types.ts";
-import type { Finding } from "./finding.ts";
+import type { RuleCheck } from "../context/check-types.ts";
+import type { Finding } from "../context/finding.ts";
 
 type Code = "plan-by-header" | "cost-by-header";
 

@@ -7,7 +7,7 @@ import { compilePathMatcher } from "../../../shared/rules/matching/path-matcher.
 import { expandPattern, isLiteral } from "../../../shared/rules/matching/path-pattern.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { DEMO_PATH } from "../../config/rule-forms.ts";
-import type { Check } from "../check-types.ts";
+import type { Check } from "../context/check-types.ts";
 
 /** Appends an optional format suffix to the path pattern. */
 const addFormatSuffix = (path: string): string => `${path.replace(/\/+$/, "")}{.:format}?`;

@@ -3,8 +3,8 @@ import { ALGORITHMS } from "../../../shared/algorithms/table.ts";
 import { findPartTraits } from "../../../shared/request/key-part-kinds.ts";
 import { isTable } from "../../../shared/rules/parsing/rule-schema.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
-import type { RuleCheck } from "../check-types.ts";
-import type { Finding } from "./finding.ts";
+import type { RuleCheck } from "../context/check-types.ts";
+import type { Finding } from "../context/finding.ts";
 
 /** @param raw the rule as configured, because the parsed rule omits fields that have no effect */
 function findIneffectiveFields(rule: Rule, raw: unknown): readonly Finding[] {

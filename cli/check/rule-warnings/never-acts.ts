@@ -1,9 +1,9 @@
 /** Warns about a rule whose limit no client can reach, because another rule rejects it first. */
 import type { Rule } from "../../../shared/rules/rule.ts";
-import type { RuleCheck } from "../check-types.ts";
-import type { Finding } from "./finding.ts";
+import type { RuleCheck } from "../context/check-types.ts";
+import type { Finding } from "../context/finding.ts";
+import { formatVariantName, type RuleWithPlans } from "../context/rule-groups.ts";
 import { isMadeRedundantBy } from "./redundant-rules.ts";
-import { formatVariantName, type RuleWithPlans } from "./rule-groups.ts";
 import { findUnreachableLimit, findUnreachableLimitInCode } from "./unreachable-limits.ts";
 
 type Code = "never-acts" | "limit-unreachable";

@@ -9,9 +9,9 @@ import { listExceptions } from "../../../shared/rules/matching/exceptions.ts";
 import type { ProblemPath } from "../../../shared/rules/parsing/rule-problem.ts";
 import { parseHeaderEntry } from "../../../shared/rules/parsing/rule-schema.ts";
 import type { Conditions, Rule } from "../../../shared/rules/rule.ts";
-import type { RuleCheck } from "../check-types.ts";
+import type { RuleCheck } from "../context/check-types.ts";
+import type { Finding } from "../context/finding.ts";
 import { isCountry, suggestCountry } from "./countries.ts";
-import type { Finding } from "./finding.ts";
 import { coversConditions } from "./overlaps.ts";
 import { findUnlikelyConditions } from "./unlikely-conditions.ts";
 

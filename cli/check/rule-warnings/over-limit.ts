@@ -3,8 +3,8 @@ import { ALGORITHMS } from "../../../shared/algorithms/table.ts";
 import { isTable } from "../../../shared/rules/parsing/rule-schema.ts";
 import { isEnforced, type Rule } from "../../../shared/rules/rule.ts";
 import { formatDuration } from "../../../shared/time.ts";
-import type { RuleCheck } from "../check-types.ts";
-import type { Finding } from "./finding.ts";
+import type { RuleCheck } from "../context/check-types.ts";
+import type { Finding } from "../context/finding.ts";
 
 type Code = "block-shrinks" | "warns-late" | "wait-overtaken" | "wait-too-short";
 

@@ -1,6 +1,6 @@
 /** Recognizes a value that is compared with a whole header, although clients send it as only a part of the header. */
 import { isPattern } from "../../../shared/rules/matching/value-pattern.ts";
-import type { Suspicion } from "./finding.ts";
+import type { Suspicion } from "../context/finding.ts";
 
 interface CompoundHeader {
   readonly example: string;

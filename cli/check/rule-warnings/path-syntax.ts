@@ -1,5 +1,5 @@
 /** Recognizes the syntax of other routers, of shell globs and of regular expressions in a path pattern. */
-import type { Suspicion } from "./finding.ts";
+import type { Suspicion } from "../context/finding.ts";
 
 const USE_NAME = 'Use ":name" to match one path segment';
 const USE_ASTERISK = 'Use "*" alone to match the rest of the path';

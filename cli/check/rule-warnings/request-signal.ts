@@ -2,7 +2,7 @@
 
 import { isEnforced } from "../../../shared/rules/rule.ts";
 import type { Scope } from "../../config/worker-config.ts";
-import type { RuleCheck } from "../check-types.ts";
+import type { RuleCheck } from "../context/check-types.ts";
 
 const FLAG = "enable_request_signal";
 /** From this compatibility date on, the flag is the default. */

@@ -1,7 +1,7 @@
 /** Warns about rules that match only requests which the Worker's routes never send to it. */
 
 import type { Scope } from "../../config/worker-config.ts";
-import type { RuleCheck } from "../check-types.ts";
+import type { RuleCheck } from "../context/check-types.ts";
 
 /** Routes restrict a Worker only if it has some, and has no workers.dev URL. */
 const isRestricted = ({ routes, hasWorkersDev }: Scope): boolean => routes.length > 0 && !hasWorkersDev;

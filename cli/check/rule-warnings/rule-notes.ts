@@ -4,10 +4,10 @@ import { quote } from "../../../shared/quote.ts";
 import { getLocalAllowance } from "../../../shared/rules/bounds/bound.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { durationMs, formatDuration } from "../../../shared/time.ts";
-import type { Check } from "../check-types.ts";
-import { isOnAllTraffic } from "../config-warnings/assets.ts";
-import { withAttemptAccuracy } from "../context.ts";
-import { groupRuleVariants, type RuleWithPlans } from "./rule-groups.ts";
+import { isOnAllTraffic } from "../context/assets.ts";
+import type { Check } from "../context/check-types.ts";
+import { withAttemptAccuracy } from "../context/context.ts";
+import { groupRuleVariants, type RuleWithPlans } from "../context/rule-groups.ts";
 import { findUnlikelyConditions } from "./unlikely-conditions.ts";
 
 export function getRuleNotes(entry: RuleWithPlans, addsCredits: boolean | undefined): readonly string[] {

@@ -1,6 +1,7 @@
 /** Reports the requests that static assets answer before the Worker runs. */
-import type { Check, RuleCheck } from "../check-types.ts";
-import { findAssetWarnings, getAssetNotes } from "../config-warnings/assets.ts";
+
+import { findAssetWarnings, getAssetNotes } from "../context/assets.ts";
+import type { Check, RuleCheck } from "../context/check-types.ts";
 
 export const answeredByFilesCheck: RuleCheck<"answered-by-files"> = {
   codes: {

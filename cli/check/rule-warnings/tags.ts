@@ -1,7 +1,7 @@
 /** Warns about settings that need rejections, in a rule that only tags requests. */
 import type { Rule } from "../../../shared/rules/rule.ts";
-import type { RuleCheck } from "../check-types.ts";
-import type { Finding } from "./finding.ts";
+import type { RuleCheck } from "../context/check-types.ts";
+import type { Finding } from "../context/finding.ts";
 
 type Code = "tag-block" | "tag-missing";
 

@@ -1,9 +1,9 @@
 /** Warns about a threshold that lets a few isolates allow the whole limit. */
 import { THRESHOLD_DEFAULT } from "../../../shared/rules/parsing/rule-schema.ts";
 import { EXACT_LIMIT_MAX } from "../../../shared/rules/parsing/rule-table.ts";
-import type { RuleCheck } from "../check-types.ts";
-import type { Finding } from "./finding.ts";
-import { formatVariantName, type RuleWithPlans } from "./rule-groups.ts";
+import type { RuleCheck } from "../context/check-types.ts";
+import type { Finding } from "../context/finding.ts";
+import { formatVariantName, type RuleWithPlans } from "../context/rule-groups.ts";
 
 type Code = "threshold-high" | "threshold-at-limit";
 

@@ -3,7 +3,7 @@ import { listExceptions } from "../../../shared/rules/matching/exceptions.ts";
 import type { ProblemPath } from "../../../shared/rules/parsing/rule-problem.ts";
 import { parseHeaderEntry } from "../../../shared/rules/parsing/rule-schema.ts";
 import type { Conditions, Rule } from "../../../shared/rules/rule.ts";
-import type { Suspicion } from "./finding.ts";
+import type { Suspicion } from "../context/finding.ts";
 import { findPartialHeader } from "./partial-headers.ts";
 import { findForeignSyntax, findTrailingSlashes } from "./path-syntax.ts";
 

@@ -3,9 +3,9 @@ import { listExceptions } from "../../../shared/rules/matching/exceptions.ts";
 import { EVERY_PATH } from "../../../shared/rules/matching/path-pattern.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import type { RuleUse, SourceLimiter } from "../../source/types.ts";
-import type { Finding } from "./finding.ts";
+import type { Finding } from "../context/finding.ts";
+import type { RuleWithPlans } from "../context/rule-groups.ts";
 import { isCappedBy } from "./redundant-rules.ts";
-import type { RuleWithPlans } from "./rule-groups.ts";
 
 /** Stands for the path of a route that names its rule. Only a rule for all paths covers it. */
 const UNKNOWN_ROUTE = "/:route";

@@ -1,8 +1,15 @@
 /** Reports how the code applies the rules. */
-import type { Check } from "../check-types.ts";
-import type { CheckContext } from "../context.ts";
-import { getScopeFields, type Located, locateInTable, removeRepeats, type Warning } from "../findings.ts";
-import type { UsageCode } from "./applied-rules.ts";
+
+import type { UsageCode } from "../context/applied-rules.ts";
+import type { Check } from "../context/check-types.ts";
+import type { CheckContext } from "../context/context.ts";
+import {
+  getScopeFields,
+  type Located,
+  locateInTable,
+  removeRepeats,
+  type Warning,
+} from "../context/findings.ts";
 
 function listUsageWarnings({ source, applied }: CheckContext): readonly Located<Warning<UsageCode>>[] {
   const located = [...applied].flatMap(([scope, { warnings }]) =>

@@ -1,9 +1,9 @@
 /** Warns about a limit of 0. In some other tools, it means unlimited. */
 import { isEnforced } from "../../../shared/rules/rule.ts";
 import { LOG_EVENT } from "../../project/warning-codes.ts";
-import type { RuleCheck } from "../check-types.ts";
-import type { Finding } from "./finding.ts";
-import type { RuleWithPlans } from "./rule-groups.ts";
+import type { RuleCheck } from "../context/check-types.ts";
+import type { Finding } from "../context/finding.ts";
+import type { RuleWithPlans } from "../context/rule-groups.ts";
 import { sellsOnlyCredits } from "./rule-notes.ts";
 
 type Code = "denies-all";

@@ -1,6 +1,6 @@
 /** Plans the edit of a configuration file. If `init` cannot make the edit, it prints it and stops. */
 
-import { buildSnippets } from "../../check/additions.ts";
+import { buildSnippets } from "../../check/context/additions.ts";
 import { describeWorker } from "../../config/cf/format.ts";
 import type { ConfigFile } from "../../config/config-file.ts";
 import type { ConfigChange } from "../../config/edit/config-change.ts";

@@ -1,8 +1,8 @@
 /** Plans the changes that a Wrangler configuration needs for the rate limiter. */
 import { isTable } from "../../../shared/rules/parsing/rule-schema.ts";
 import type { RawRule } from "../../../shared/rules/parsing/rule-table.ts";
-import { isHiddenByFallback } from "../../check/config-warnings/assets.ts";
-import { findBindingProblems } from "../../check/config-warnings/bindings.ts";
+import { isHiddenByFallback } from "../../check/context/assets.ts";
+import { findBindingProblems } from "../../check/context/bindings.ts";
 import { type ConfigChange, getValueAt } from "../../config/edit/config-change.ts";
 import { findMissingRules, isEditable, toRulesByName } from "../../config/rule-forms.ts";
 import { type Config, hasSecret, needsRpcFlag, readScopes, type Scope } from "../../config/worker-config.ts";

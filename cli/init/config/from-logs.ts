@@ -2,7 +2,7 @@
 
 import type { RawRule } from "../../../shared/rules/parsing/rule-table.ts";
 import { readSiteAllowList } from "../../check/config-warnings/site-allow-list.ts";
-import { readRuleSets } from "../../check/rule-sets.ts";
+import { readRuleSets } from "../../check/context/rule-sets.ts";
 import { readConfigFile } from "../../config/config-file.ts";
 import { isFile } from "../../config/manifest.ts";
 import { readScopes } from "../../config/worker-config.ts";

@@ -9,7 +9,7 @@ import { type ParseError, parse as parseJsonc } from "jsonc-parser";
 import { parse as parseToml } from "smol-toml";
 import { expect, it } from "vitest";
 import { findRuleWarnings } from "../../../cli/check/checks.ts";
-import { groupRuleVariants } from "../../../cli/check/rule-warnings/rule-groups.ts";
+import { groupRuleVariants } from "../../../cli/check/context/rule-groups.ts";
 import { findCodeBlocks, listPages } from "../../../scripts/markdown.ts";
 import { parseLimiterRules } from "../../../shared/rules/parsing/rule-sources.ts";
 import { parseRules } from "../../../shared/rules/rule.ts";

@@ -1,7 +1,7 @@
 /** Each rule warning, with a rule that triggers it and a rule that does not. */
 import { describe, expect, test } from "vitest";
 import { findRuleWarnings } from "../../../../cli/check/checks.ts";
-import { groupRuleVariants } from "../../../../cli/check/rule-warnings/rule-groups.ts";
+import { groupRuleVariants } from "../../../../cli/check/context/rule-groups.ts";
 import { parseTestRules } from "../../shared/rules/rule-fixtures.ts";
 
 function findWarnings(...definitions: readonly object[]) {

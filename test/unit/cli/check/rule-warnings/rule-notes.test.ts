@@ -1,6 +1,6 @@
 /** The notes about bans that end before the client has quota again. */
 import { expect, it } from "vitest";
-import { groupRuleVariants } from "../../../../../cli/check/rule-warnings/rule-groups.ts";
+import { groupRuleVariants } from "../../../../../cli/check/context/rule-groups.ts";
 import { getRuleNotes } from "../../../../../cli/check/rule-warnings/rule-notes.ts";
 import { parseTestRules } from "../../../shared/rules/rule-fixtures.ts";
 

@@ -3,10 +3,10 @@
  * and a user who then rewrites the list loses its counters and bans.
  */
 import { relative } from "node:path";
-import { type CodeAnalysis, getModules } from "../source/analysis.ts";
-import { listPackageImports } from "../source/package-imports.ts";
-import type { SourceRules } from "../source/types.ts";
-import { VARS } from "./config-warnings/variables.ts";
+import { type CodeAnalysis, getModules } from "../../source/analysis.ts";
+import { listPackageImports } from "../../source/package-imports.ts";
+import type { SourceRules } from "../../source/types.ts";
+import { VARS } from "./variables.ts";
 
 const REMOVED_NAMES = ["withRateLimit", "rateLimiter", "messageLimiter"];
 

@@ -8,7 +8,7 @@ import type { Tool } from "../../config/tool.ts";
 import { isCompatibilityDate, type ObjectBinding, type Scope } from "../../config/worker-config.ts";
 import { EXPORTS_WRANGLER, isAtLeast } from "../../config/wrangler-version.ts";
 import type { CodeAnalysis } from "../../source/analysis.ts";
-import type { Addition } from "../additions.ts";
+import type { Addition } from "./additions.ts";
 
 /** This class is always required. It also acts as the hub if `RegionHub` is not declared. */
 const OWNER = "KeyOwner";

@@ -14,7 +14,7 @@ import { getTool, type Tool } from "../../config/tool.ts";
 import { usesVitePlugin } from "../../config/vite.ts";
 import type { Assets } from "../../config/worker-config.ts";
 import { formatCount } from "../../terminal/columns.ts";
-import type { Finding } from "../rule-warnings/finding.ts";
+import type { Finding } from "./finding.ts";
 
 /** A Worker's static assets, and the paths for which the Worker still runs first. */
 export interface ServedAssets {

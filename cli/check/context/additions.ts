@@ -4,12 +4,12 @@
  */
 
 import { parse, stringify } from "smol-toml";
-import type { ProblemPath } from "../../shared/rules/parsing/rule-problem.ts";
-import { isTable } from "../../shared/rules/parsing/rule-schema.ts";
-import { formatWorkerFields } from "../config/cf/format.ts";
-import type { ConfigFile } from "../config/config-file.ts";
-import { getValueAt } from "../config/edit/config-change.ts";
-import { type Config, readScopes } from "../config/worker-config.ts";
+import type { ProblemPath } from "../../../shared/rules/parsing/rule-problem.ts";
+import { isTable } from "../../../shared/rules/parsing/rule-schema.ts";
+import { formatWorkerFields } from "../../config/cf/format.ts";
+import type { ConfigFile } from "../../config/config-file.ts";
+import { getValueAt } from "../../config/edit/config-change.ts";
+import { type Config, readScopes } from "../../config/worker-config.ts";
 
 export interface Addition {
   /** The path of the table to add to: the top level of the file, or an environment. */

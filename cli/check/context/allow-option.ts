@@ -1,7 +1,7 @@
 /** Validates the option `allow` of `createLimiter`. */
-import { parseSiteAllowList } from "../../shared/rules/lists/site-allow-list.ts";
-import type { SourceLimiter, SourceRules } from "../source/types.ts";
-import { VARS } from "./config-warnings/variables.ts";
+import { parseSiteAllowList } from "../../../shared/rules/lists/site-allow-list.ts";
+import type { SourceLimiter, SourceRules } from "../../source/types.ts";
+import { VARS } from "./variables.ts";
 
 /** Like a variable, the option belongs to no rule. */
 export const ALLOW_OPTION = { rule: VARS, field: "allow" } as const;

@@ -1,8 +1,8 @@
 /** The findings of `check`, and their positions in the project's files. */
-import type { ProblemPath } from "../../shared/rules/parsing/rule-problem.ts";
-import type { ConfigFile } from "../config/config-file.ts";
-import type { Position } from "../config/positions.ts";
-import type { SharedCode } from "../project/warning-codes.ts";
+import type { ProblemPath } from "../../../shared/rules/parsing/rule-problem.ts";
+import type { ConfigFile } from "../../config/config-file.ts";
+import type { Position } from "../../config/positions.ts";
+import type { SharedCode } from "../../project/warning-codes.ts";
 import type { ConfiguredRuleSet } from "./rule-sets.ts";
 
 export interface Warning<Code extends string = never> {

@@ -1,14 +1,14 @@
 /** What a row of the table in checks.ts is. */
-import type { Rule } from "../../shared/rules/rule.ts";
-import type { Deployment } from "../config/deployments.ts";
-import type { CodeEntry } from "../project/warning-codes.ts";
-import type { CodeAnalysis } from "../source/analysis.ts";
-import type { SourceLimiter } from "../source/types.ts";
-import type { ServedAssets } from "./config-warnings/assets.ts";
+import type { Rule } from "../../../shared/rules/rule.ts";
+import type { Deployment } from "../../config/deployments.ts";
+import type { CodeEntry } from "../../project/warning-codes.ts";
+import type { CodeAnalysis } from "../../source/analysis.ts";
+import type { SourceLimiter } from "../../source/types.ts";
+import type { ServedAssets } from "./assets.ts";
 import type { CheckContext } from "./context.ts";
+import type { Finding } from "./finding.ts";
 import type { Located, Warning } from "./findings.ts";
-import type { Finding } from "./rule-warnings/finding.ts";
-import type { RuleWithPlans } from "./rule-warnings/rule-groups.ts";
+import type { RuleWithPlans } from "./rule-groups.ts";
 
 export interface Findings<Code extends string = never> {
   /** Settings that are valid but may be unintended. Each has a path from the top level of the checked file, or a position. */

@@ -1,7 +1,7 @@
 /** Adds "did you mean" hints to problems about an unknown field name or enum value. */
 
-import { findNearestWord } from "../../shared/nearest.ts";
-import type { RuleProblem } from "../../shared/rules/parsing/rule-problem.ts";
+import { findNearestWord } from "../../../shared/nearest.ts";
+import type { RuleProblem } from "../../../shared/rules/parsing/rule-problem.ts";
 
 /** Extracts the field names and quoted values from a problem's `allowed` text. */
 const ALLOWED_WORDS = /(?<=^one of .*)\b[a-z][\w-]+|(?<=")[A-Za-z][\w-]{2,}(?=")/g;

@@ -9,10 +9,10 @@ import type { Rule } from "../../../shared/rules/rule.ts";
 import { listUnappliedFields } from "../../../shared/rules/unapplied-fields.ts";
 import type { CodeLocation, RuleUse, SourceLimiter } from "../../source/types.ts";
 import { SERVE_LIMITER } from "../../source/uses.ts";
-import type { Warning } from "../findings.ts";
-import type { ConfiguredRuleSet } from "../rule-sets.ts";
+import type { Warning } from "./findings.ts";
 import { findReach, formatRoutes } from "./middleware-reach.ts";
 import { groupRuleVariants } from "./rule-groups.ts";
+import type { ConfiguredRuleSet } from "./rule-sets.ts";
 
 /** A place that applies a rule. With the kind `unknown`, it may do so. With `unreachable`, it gets no route's requests. */
 export interface Application extends CodeLocation {

@@ -14,7 +14,7 @@ import { API_VARIABLES, VARIABLE_TABLE } from "../../../shared/rules/variables/v
 import { SECRETS_STORE } from "../../config/other-bindings.ts";
 import type { Scope } from "../../config/worker-config.ts";
 import type { CodeAnalysis } from "../../source/analysis.ts";
-import { ANALYTICS_ADVICE, isIgnoredBinding } from "./analytics-binding.ts";
+import { ANALYTICS_ADVICE, isIgnoredBinding } from "../config-warnings/analytics-binding.ts";
 
 /** The fields of a configuration that can declare a binding for each type of variable. */
 const BINDING_FIELDS = new Map<VariableKind, readonly string[]>([

@@ -1,9 +1,9 @@
 /** The warnings and problems that concern where a Worker's rules are defined. */
-import { quote } from "../../shared/quote.ts";
-import type { ConfigFile } from "../config/config-file.ts";
-import { formatTomlKey } from "../config/edit/toml-text.ts";
-import type { Position } from "../config/positions.ts";
-import type { CodeAnalysis } from "../source/analysis.ts";
+import { quote } from "../../../shared/quote.ts";
+import type { ConfigFile } from "../../config/config-file.ts";
+import { formatTomlKey } from "../../config/edit/toml-text.ts";
+import type { Position } from "../../config/positions.ts";
+import type { CodeAnalysis } from "../../source/analysis.ts";
 
 /** Returns the text and the position of a warning for each value that is not a constant. */
 export const describeUnreadableRules = (

@@ -1,31 +1,31 @@
-import { parseRuleIds, type RuleIds } from "../../shared/rules/ids/rule-ids.ts";
-import type { ProblemPath, RuleProblem } from "../../shared/rules/parsing/rule-problem.ts";
-import { isTable } from "../../shared/rules/parsing/rule-schema.ts";
+import { parseRuleIds, type RuleIds } from "../../../shared/rules/ids/rule-ids.ts";
+import type { ProblemPath, RuleProblem } from "../../../shared/rules/parsing/rule-problem.ts";
+import { isTable } from "../../../shared/rules/parsing/rule-schema.ts";
 import {
   getDefinition,
   isRuleTable,
   type RuleTable,
   toRawRules,
-} from "../../shared/rules/parsing/rule-table.ts";
-import { extractRules } from "../../shared/rules/parsing/rules-text.ts";
-import { findStartupProblems } from "../../shared/rules/parsing/startup-problems.ts";
-import { type ParsedRules, parseRules, parseRuleTable, type Rule } from "../../shared/rules/rule.ts";
-import { parseBoolean } from "../../shared/rules/variables/variables.ts";
-import { epochMs } from "../../shared/time.ts";
-import type { ConfigFile } from "../config/config-file.ts";
-import { getFileRules } from "../config/config-file.ts";
-import type { Deployment } from "../config/deployments.ts";
-import { type ScopeSelection, type Scopes, selectScopes } from "../config/deployments.ts";
-import { VARIABLE_BYTES_MAX } from "../config/variable-size.ts";
-import { getCodeRules, type LimiterTable, listLimiterTables } from "../project/limiter-tables.ts";
-import { type CodeAnalysis, findBundledRules, listAppliedFiles } from "../source/analysis.ts";
-import type { SourceLimiter } from "../source/types.ts";
+} from "../../../shared/rules/parsing/rule-table.ts";
+import { extractRules } from "../../../shared/rules/parsing/rules-text.ts";
+import { findStartupProblems } from "../../../shared/rules/parsing/startup-problems.ts";
+import { type ParsedRules, parseRules, parseRuleTable, type Rule } from "../../../shared/rules/rule.ts";
+import { parseBoolean } from "../../../shared/rules/variables/variables.ts";
+import { epochMs } from "../../../shared/time.ts";
+import type { ConfigFile } from "../../config/config-file.ts";
+import { getFileRules } from "../../config/config-file.ts";
+import type { Deployment } from "../../config/deployments.ts";
+import { type ScopeSelection, type Scopes, selectScopes } from "../../config/deployments.ts";
+import { VARIABLE_BYTES_MAX } from "../../config/variable-size.ts";
+import { getCodeRules, type LimiterTable, listLimiterTables } from "../../project/limiter-tables.ts";
+import { type CodeAnalysis, findBundledRules, listAppliedFiles } from "../../source/analysis.ts";
+import type { SourceLimiter } from "../../source/types.ts";
 import type { Addition } from "./additions.ts";
-import { readServedAssets, type ServedAssets } from "./config-warnings/assets.ts";
-import { type BindingProblem, findBindingProblems } from "./config-warnings/bindings.ts";
-import { findHubExportProblems } from "./config-warnings/hub-export.ts";
-import { findScopeVariableProblems } from "./config-warnings/variables.ts";
+import { readServedAssets, type ServedAssets } from "./assets.ts";
+import { type BindingProblem, findBindingProblems } from "./bindings.ts";
 import { withHint } from "./hints.ts";
+import { findHubExportProblems } from "./hub-export.ts";
+import { findScopeVariableProblems } from "./variables.ts";
 
 export interface RuleSetOptions extends ScopeSelection {
   /** The result of scanning the Worker's source. */

@@ -14,7 +14,7 @@ import { findDuplicateKey } from "../../config/json.ts";
 import { findIdsSizeProblems } from "../../config/variable-size.ts";
 import type { Scope } from "../../config/worker-config.ts";
 import type { CodeAnalysis } from "../../source/analysis.ts";
-import { withHint } from "../hints.ts";
+import { withHint } from "./hints.ts";
 import { findTypeProblems } from "./variable-types.ts";
 
 /** A problem with a variable has this value in place of a rule name. */

@@ -1,12 +1,14 @@
 /** Reads what all checks need: a file's deployments and rules, how the code applies those rules, and the errors. */
-import { explainBound } from "../../shared/rules/bounds/guarantee.ts";
-import type { RuleProblem } from "../../shared/rules/parsing/rule-problem.ts";
-import { getConfiguredName, type Rule } from "../../shared/rules/rule.ts";
-import type { ConfigFile } from "../config/config-file.ts";
-import { type Deployment, listDeployments, type Scopes } from "../config/deployments.ts";
-import type { CodeAnalysis } from "../source/analysis.ts";
+import { explainBound } from "../../../shared/rules/bounds/guarantee.ts";
+import type { RuleProblem } from "../../../shared/rules/parsing/rule-problem.ts";
+import { getConfiguredName, type Rule } from "../../../shared/rules/rule.ts";
+import type { ConfigFile } from "../../config/config-file.ts";
+import { type Deployment, listDeployments, type Scopes } from "../../config/deployments.ts";
+import type { CodeAnalysis } from "../../source/analysis.ts";
 import { findAllowOptionProblems } from "./allow-option.ts";
-import { readServedAssets } from "./config-warnings/assets.ts";
+import { type Application, AppliedRules } from "./applied-rules.ts";
+import { readServedAssets } from "./assets.ts";
+import { explainRuleOptions } from "./explain-options.ts";
 import {
   type FindingLocation,
   getScopeFields,
@@ -17,8 +19,6 @@ import {
 } from "./findings.ts";
 import { findRemovedImports } from "./removed-imports.ts";
 import { type ConfiguredRuleSet, type RuleSetOptions, readRuleSets } from "./rule-sets.ts";
-import { type Application, AppliedRules } from "./rule-warnings/applied-rules.ts";
-import { explainRuleOptions } from "./rule-warnings/explain-options.ts";
 
 export type CheckedRule = Rule & {
   readonly guarantee: string;
