@@ -14,8 +14,11 @@ import {
 
 const SEPARATORS = [",", ";", "\t", "|"];
 
-/** `;` starts a comment in Spamhaus's lists, and an empty cell in other files. So it needs a blank after it. */
-const COMMENT = /^\s*(?:#|\/\/|;(?: [^;]*)?$)/;
+/**
+ * `;` starts a comment in Spamhaus's lists, and an empty cell in other files. So it needs a blank after it.
+ * A Markdown code fence, as copied from a chat, also counts as a comment.
+ */
+const COMMENT = /^\s*(?:#|\/\/|;(?: [^;]*)?$|```\w*\s*$)/;
 
 /** The header must be among this many rows. */
 const TITLE_ROWS_MAX = 20;

@@ -103,6 +103,19 @@ describe("a list of IP addresses", () => {
   });
 });
 
+it.each([
+  ["a list of keys", "ann\nbob", ["ann", "bob"]],
+  ["a list of IP addresses", `${A}\n${B}`, [A, B]],
+  ["a CSV file", "customer;rule\nann;login\nbob;login", ["ann", "bob"]],
+])("skips a Markdown code fence around %s", (_name, text, keys) => {
+  for (const opening of ["```", "```csv"]) {
+    expect(plan([opening, text, "```"].join("\r\n"))).toMatchObject({
+      entries: { blocks: keys.map((key) => ban(key)) },
+      problems: [],
+    });
+  }
+});
+
 describe("a CSV file", () => {
   const rows = [
     ["IP Address", "Rule", "Reason", "Expires at"],
