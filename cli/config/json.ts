@@ -23,6 +23,10 @@ export function readJson(
   file: string,
   text: string,
 ): { config: Record<string, unknown>; places: PositionLookup } {
+  if (text.trim() === "") {
+    fail(`${file}: the file is empty`);
+  }
+
   const lines = findLineStarts(text);
   const failAt = (offset: number, reason: string): never => {
     const { line, column } = toPosition(lines, offset);
