@@ -1,9 +1,12 @@
 /** Plans the changes that a Wrangler configuration needs for the rate limiter. */
+
 import { isTable } from "../../../shared/rules/parsing/rule-schema.ts";
 import type { RawRule } from "../../../shared/rules/parsing/rule-table.ts";
 import { isHiddenByFallback } from "../../check/context/assets.ts";
 import { findBindingProblems } from "../../check/context/bindings.ts";
+import type { ConfigFile } from "../../config/config-file.ts";
 import { type ConfigChange, getValueAt } from "../../config/edit/config-change.ts";
+import { isFile } from "../../config/manifest.ts";
 import { findMissingRules, isEditable, toRulesByName } from "../../config/rule-forms.ts";
 import { type Config, hasSecret, needsRpcFlag, readScopes, type Scope } from "../../config/worker-config.ts";
 import { LATEST_FEATURES, type WranglerFeatures } from "../../config/wrangler-version.ts";
@@ -188,9 +191,15 @@ const withoutExclusions = (assets: NonNullable<Scope["assets"]>): Scope["assets"
  * Adds a secret to `secrets.required`. If a configuration has that list, `wrangler dev` loads only the
  * secrets on it.
  */
-export function planRequiredSecret(config: Config, scope: Scope, name: string): readonly ConfigChange[] {
+export function planRequiredSecret(
+  { file, format, config }: ConfigFile,
+  scope: Scope,
+  name: string,
+): readonly ConfigChange[] {
+  // Under Vite, `cf` loads only declared secrets. A new Worker has no others that the list could hide.
+  const startsList = format === "cf" && !isFile(file);
   const at = [...toKeyPath(scope.at), "secrets", "required"];
-  const required = getValueAt(config, at);
+  const required = getValueAt(config, at) ?? (startsList ? [] : undefined);
   return Array.isArray(required) && !required.includes(name) && !hasSecret(scope, name)
     ? [{ at, value: name, isItem: true }]
     : [];

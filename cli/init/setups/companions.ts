@@ -150,14 +150,11 @@ function planCompanion(
   const [top, ...environments] = readScopes(site.config).filter(({ isPreview }) => !isPreview);
   const { account_id } = site.config;
   const isCf = site.format === "cf";
-  // With this list, the plan declares the secrets, which is the only way to load them under Vite.
-  const secrets = isCf ? { secrets: { required: [] } } : {};
   const config = {
     name: getCompanionName(site, name),
     main: "index.js",
     compatibility_date: features.compatibilityDate,
     ...(!isCf && MINIFY_SETTINGS),
-    ...secrets,
     ...(account_id !== undefined && { account_id }),
     ...(top && configure(top)),
     ...(environments.length > 0 && {
@@ -166,7 +163,6 @@ function planCompanion(
           scope.env,
           {
             ...(isCf && { name: getCompanionName(site, name, scope.env) }),
-            ...secrets,
             ...(scope.accountId !== account_id && { account_id: scope.accountId }),
             ...configure(scope),
           },
