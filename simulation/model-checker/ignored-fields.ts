@@ -20,7 +20,7 @@ export const IGNORED_FIELDS: ReadonlyMap<unknown, readonly string[]> = new Map<u
   // The id of the next call. Any id works that is higher than those in use, which are part of the state.
   [Owner, ["#called"]],
   // An owner is busy from 150 lease requests per second. Four requests cause a few dozen in total.
-  [OwnerLoad, ["#second", "#count", "#before"]],
+  [OwnerLoad, ["#second", "#count", "#previousCount"]],
   // The client asks for a lease always or never, and four requests never ask for more than the smallest one.
   [Pace, ["#requests", "#cost", "#fastCost", "#at", "#backoff", "#covered"]],
   // A limit is shared only among eight isolates or more, and no world has that many.
