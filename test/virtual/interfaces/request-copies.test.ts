@@ -1,6 +1,6 @@
 /** Tests and development servers run the middleware in Node. test/workerd/request-copies.test.ts covers workerd. */
 import { expect, it } from "vitest";
-import { copyRequest } from "../../../../../worker/http/middleware/gate.ts";
+import { copyRequest } from "../../../worker/http/middleware/gate.ts";
 
 it("copies a request whose body has been read", async () => {
   const client = new AbortController();
