@@ -99,6 +99,9 @@ async function readFile(
     if (parsed === undefined) {
       return;
     }
+    if (typeof parsed !== "string") {
+      tally.checkEncoding(line, lineNumber);
+    }
     if (Array.isArray(parsed)) {
       for (const result of parsed as readonly ParseResult[]) {
         collect(result, line, lineNumber);
@@ -135,6 +138,7 @@ async function readFile(
     leftOut: tally.leftOut,
     reasons: tally.reasons,
     warnings: [
+      ...tally.getWarnings(),
       ...clientResolver.getWarnings(),
       ...proxies.getWarnings(),
       ...(reader.format === GRAPHQL_FORMAT ? [SAMPLED] : []),

@@ -1,4 +1,5 @@
 /** Counts a file's parsed and skipped lines, and keeps examples of the skipped ones. */
+import { formatNumber } from "../../terminal/columns.ts";
 import { EXAMPLE_CHARS_MAX, EXAMPLES_PER_REASON, REASONS_MAX } from "./bounds.ts";
 import type { ExampleLine, SkippedLines } from "./summary.ts";
 
@@ -11,6 +12,15 @@ export class LineTally {
   parsed = 0;
   leftOut = 0;
   readonly #reasons = new Map<string, Reason>();
+  #garbled: { readonly firstLine: number; count: number } | undefined;
+
+  /** A line with invalid bytes still counts, because clients do send such bytes. */
+  checkEncoding(line: string, lineNumber: number): void {
+    if (line.includes("\ufffd")) {
+      this.#garbled ??= { firstLine: lineNumber, count: 0 };
+      this.#garbled.count++;
+    }
+  }
 
   recordSkipped(problem: string, line: string, lineNumber: number): void {
     this.leftOut++;
@@ -26,6 +36,18 @@ export class LineTally {
   /** The reasons for skipping, with the most frequent first. */
   get reasons(): readonly SkippedLines[] {
     return [...this.#reasons.values()].sort((a, b) => b.count - a.count);
+  }
+
+  getWarnings(): readonly string[] {
+    if (this.#garbled === undefined) {
+      return [];
+    }
+
+    const { firstLine, count } = this.#garbled;
+    const more = count > 1 ? ` and ${formatNumber(count - 1)} more` : "";
+    return [
+      `Line ${firstLine}${more}: a character is not valid UTF-8, so a rule that names it does not match. If the encoding is Windows-1252, save the log as UTF-8.`,
+    ];
   }
 }
 
