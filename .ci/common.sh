@@ -2,7 +2,6 @@
 # The start of every script in this folder.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-# `npm ci` installs Node there. The system's Node may be too old to run TypeScript.
 PATH="$PWD/node_modules/.bin:$PATH"
 # Tools are installed outside the repository.
 cache="${XDG_CACHE_HOME:-$HOME/.cache}/onecount"

@@ -3,7 +3,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 
 /** The largest projects come first. */
-const PROJECTS = ["loadtest", ".", "test/virtual", "test/browser", "cli", "shared", "plugins/dashboard/page"];
+const PROJECTS = ["loadtest", ".", "test/virtual", "test/browser", "shared", "plugins/dashboard/page"];
 
 /** The compiler is a short-lived Go process, so it can collect garbage less often. */
 const env = { ...process.env, GOGC: "400" };

@@ -19,7 +19,7 @@ const ALLOWED_IMPORTS: readonly string[] = ["cloudflare:workers", ...PEERS];
  * file.
  */
 const OPTIONS: ts.CompilerOptions = {
-  target: ts.ScriptTarget.ES2023,
+  target: ts.ScriptTarget.ES2025,
   module: ts.ModuleKind.ESNext,
   strict: true,
   exactOptionalPropertyTypes: true,

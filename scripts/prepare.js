@@ -1,7 +1,7 @@
 /**
  * The `prepare` script. It builds dist/ when the package is installed from a git URL or from a folder. In the
- * repository itself, it only writes the generated files that Git ignores. It is JavaScript, because the Node that
- * runs it may not support TypeScript.
+ * repository itself, it only writes the generated files that Git ignores. It is JavaScript, because Bun installs
+ * it in node_modules, where Node refuses to strip types.
  */
 import { execSync } from "node:child_process";
 import { cpSync, existsSync, mkdtempSync, rmSync } from "node:fs";

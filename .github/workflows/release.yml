@@ -31,7 +31,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v6
         with:
-          node-version: 24
+          node-version: 26
           check-latest: true
           package-manager-cache: false
       - name: Check that the tag matches the package's version

@@ -18,7 +18,21 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [full-length, tests, bypass, manual, integrations, api-clients, frameworks, faults, model-checker, fixed-seeds, new-seeds, virtual]
+        part:
+          [
+            full-length,
+            tests,
+            bypass,
+            manual,
+            integrations,
+            api-clients,
+            frameworks,
+            faults,
+            model-checker,
+            fixed-seeds,
+            new-seeds,
+            virtual,
+          ]
     steps:
       - uses: actions/checkout@v6
         with:
@@ -27,6 +41,6 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v6
         with:
-          node-version: 24
+          node-version: 26
           cache: npm
       - run: .ci/before-release ${{ matrix.part }}

@@ -8,7 +8,7 @@ import { findCfConfig } from "./wrangler-files.ts";
 /** The oldest version on which the limiter is known to run. It needs `getByName`, which older runtimes lack. */
 export const MIN_WRANGLER = "4.33";
 
-/** The first version that supports `exports`. On Node 20, only older versions run. */
+/** The first version that supports `exports`. */
 export const EXPORTS_WRANGLER = "4.107";
 
 /** From this version on, local tools are known to provide a Worker's own Durable Objects without a binding. */

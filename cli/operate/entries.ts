@@ -164,7 +164,7 @@ ${formatCommonHelp("ADMIN_TOKEN")}`;
   await withProgress(
     (done) => `Deleting: ${formatNumber(done)} entries`,
     async (onProgress) => {
-      for (let isComplete = false; !isComplete; ) {
+      for (let isComplete = false; !isComplete;) {
         const result = parseResponse(schema, await callApi(values, "/v1/prune", body));
         removed += result.removed;
         isComplete = result.complete;

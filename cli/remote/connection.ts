@@ -112,7 +112,7 @@ export function readUrl(option: string | undefined): string {
   const example = "https://example.com/_onecount";
   const text =
     option ?? (process.env.ONECOUNT_URL || fail(`pass --url or set ONECOUNT_URL, for example to ${example}`));
-  const url = parseUrl(text);
+  const url = URL.parse(text);
   if (url?.protocol !== "https:" && url?.protocol !== "http:") {
     fail(
       `${option === undefined ? "ONECOUNT_URL" : "--url"}: expected a URL such as ${example}, got ${quote(text)}`,
@@ -139,15 +139,6 @@ function readToken(): string {
 export function getOperatorName(option: string | undefined): string | undefined {
   try {
     return option ?? (userInfo().username.slice(0, 64) || undefined);
-  } catch {
-    return undefined;
-  }
-}
-
-/** Early releases of Node 18 have neither `URL.parse` nor `URL.canParse`. */
-function parseUrl(text: string): URL | undefined {
-  try {
-    return new URL(text);
   } catch {
     return undefined;
   }

@@ -110,10 +110,7 @@ export function getSpecifier(path: NodePath): NodePath | undefined {
   if (path.node.type !== "CallExpression") {
     return getChild(path, "source");
   }
-  const callee = getChild(path, "callee");
-  return callee?.node.type === "Import" || getName(callee) === "require"
-    ? getChild(path, "arguments")
-    : undefined;
+  return getName(getChild(path, "callee")) === "require" ? getChild(path, "arguments") : undefined;
 }
 
 /** Returns the name that a specifier of an import or a re-export takes from its module, or `*` for a namespace. */

@@ -35,7 +35,7 @@ export function parseResponse(text: string): HttpResponse | undefined {
   if (length !== undefined) {
     at += Number(length);
   } else {
-    for (let size = -1; size !== 0; ) {
+    for (let size = -1; size !== 0;) {
       const lineEnd = text.indexOf("\r\n", at);
       if (lineEnd < 0) {
         return undefined;

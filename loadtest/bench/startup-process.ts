@@ -44,7 +44,7 @@ const SHARED_OWNER =
 
 /** Returns the CPU time of a process in ms, once the process is idle. */
 async function readIdleCpuMs(pid: number): Promise<number> {
-  for (let before = readCpuNanoseconds(pid); ; ) {
+  for (let before = readCpuNanoseconds(pid); ;) {
     await sleep(IDLE_MS);
     const now = readCpuNanoseconds(pid);
     if (now === before) {

@@ -24,8 +24,7 @@ export type Fault =
   | { readonly kind: "heal" };
 
 export type ParsedFault =
-  | { readonly ok: true; readonly fault: Fault }
-  | { readonly ok: false; readonly problem: string };
+  { readonly ok: true; readonly fault: Fault } | { readonly ok: false; readonly problem: string };
 
 /** The longest delay that can be added to each direction of a link. */
 const DELAY_MS_MAX = 60_000;

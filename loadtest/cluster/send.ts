@@ -15,8 +15,7 @@ export interface SendRequest {
 }
 
 export type ParsedSend =
-  | { readonly ok: true; readonly send: SendRequest }
-  | { readonly ok: false; readonly problem: string };
+  { readonly ok: true; readonly send: SendRequest } | { readonly ok: false; readonly problem: string };
 
 const COUNT_MAX = 1_000;
 const CLIENTS_MAX = 1_000;

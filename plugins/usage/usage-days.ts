@@ -194,7 +194,7 @@ export class UsageDays {
         throw new ResultTooLargeError();
       }
     };
-    for (let at = from; at < to; ) {
+    for (let at = from; at < to;) {
       // For a single client, reading its days is faster than reading the month of all clients.
       const month = by === "month" && key === undefined ? this.#readMonth(at, to) : undefined;
       const day = Math.floor(at / HOURS_PER_DAY);

@@ -44,6 +44,6 @@ function findPackageLoader(): Require {
   }
   throw new LimiterError(
     "invalid-config",
-    `Outside Cloudflare Workers, a built site needs the installed package onecount, and Node 20.19 or 22.12 or later: ${reason}`,
+    `Outside Cloudflare Workers, a built site needs the installed package onecount: ${reason}`,
   );
 }

@@ -42,7 +42,7 @@ export class TagTable {
   /** Returns the first entry that is not below `value`, or infinity. */
   #findFrom(value: number): number {
     let found = Number.POSITIVE_INFINITY;
-    for (let low = 0, high = this.size; low < high; ) {
+    for (let low = 0, high = this.size; low < high;) {
       const middle = (low + high) >>> 1;
       const entry = this.get(middle);
       if (entry < value) {

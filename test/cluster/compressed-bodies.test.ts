@@ -167,7 +167,7 @@ it.each(["/tokens", "/slots", "/tokens?transform"])(
     for (let delivered = 0; delivered < megabytes + 10; delivered += 1) {
       reading.upstream.write(member);
       // The runtime may hold back the end of a member until the next one arrives.
-      for (owedBytes += MEGABYTE; owedBytes > MEGABYTE / 2; ) {
+      for (owedBytes += MEGABYTE; owedBytes > MEGABYTE / 2;) {
         owedBytes -= (await chunks.next()).value.length;
       }
     }

@@ -5,7 +5,7 @@
 import { hash } from "node:crypto";
 import { join } from "node:path";
 import { brotliDecompressSync, gunzipSync } from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { cases } from "../length.ts";
 import { KEEP_ALIVE, ORIGIN_RESPONSES, sendOnWire, startOrigin, type WireResponse } from "./wire.ts";
@@ -178,7 +178,11 @@ let requests = 0;
 
 it.each(RESPONSES)("an allowed request is served unchanged: %s", async (response) => {
   const seed = SEED * 1_000 + RESPONSES.indexOf(response);
-  for (const random of fc.sample(anyCase, { seed, numRuns: cases(60), unbiased: true })) {
+  for (const random of await fc.sample<Omit<Case, "response" | "id">>(anyCase, {
+    seed,
+    numRuns: cases(60),
+    plugins: [fc.unbiased()],
+  })) {
     const testCase = { ...random, response, id: String(requests++) };
     const expected = await observe("none", testCase);
     const actual = await observe(testCase.limiter, testCase);
@@ -191,7 +195,7 @@ it.each(RESPONSES)("an allowed request is served unchanged: %s", async (response
 });
 
 it.each(STYLES)("the limiter is active in the %s Worker", async (style) => {
-  const [random] = fc.sample(anyCase, { seed: SEED, numRuns: 1 });
+  const [random] = await fc.sample(anyCase, { seed: SEED, numRuns: 1 });
   const testCase = {
     ...(random as Case),
     style,

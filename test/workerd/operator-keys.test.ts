@@ -1,5 +1,5 @@
 /** If an operator's command accepts a key, it affects that client's requests. Otherwise it explains the problem. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { PREFIXES, SPELLINGS, SUFFIXES } from "../address-spellings.ts";
 import { createRule, freshWorker } from "./fresh-worker.ts";
@@ -51,7 +51,7 @@ const maybe = <T>(values: readonly T[]) => fc.option(fc.constantFrom(...values),
 it("whatever spelling of an IP address a command accepts, the client's next request is rejected", async () => {
   const { ban, isRejected } = await createOperator();
   let [clients, accepted] = [0, 0];
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.constantFrom<Command>("block", "override", "import"),
     fc.constantFrom("address", "address", "token", "page"),
     fc.boolean(),

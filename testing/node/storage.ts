@@ -33,7 +33,7 @@ class MemoryKv {
 function openDatabase(): NodeDatabase {
   const sqlite = getBuiltinModule<{ DatabaseSync: new (path: string) => NodeDatabase }>("node:sqlite");
   if (sqlite === undefined) {
-    throw new Error("usage records need node:sqlite, which Node has from version 22.13");
+    throw new Error("usage records need node:sqlite, which this runtime lacks");
   }
   return new sqlite.DatabaseSync(":memory:");
 }

@@ -167,7 +167,7 @@ function nextTag(tags: readonly unknown[]): string {
 
 const buildOldWranglerProblem = ({ exportsAt }: Scope, wrangler: string): BindingProblem => ({
   binding: "exports",
-  message: `Wrangler ${wrangler} ignores "exports", so the class ${OWNER} is not declared. Install Wrangler ${EXPORTS_WRANGLER} or later, which needs Node 22`,
+  message: `Wrangler ${wrangler} ignores "exports", so the class ${OWNER} is not declared. Install Wrangler ${EXPORTS_WRANGLER} or later`,
   at: exportsAt,
   additions: [],
 });

@@ -77,8 +77,6 @@ async function evaluate(context) {
   };
 }
 async function run() {
-  if (!registerHooks || !process.features.typescript)
-    throw new Error("that needs Node 22.18 or later, and this is Node " + process.versions.node);
   registerHooks(hooks);
   const results = [];
   for (const context of contexts) results.push(await evaluate(context));

@@ -265,9 +265,10 @@ function wrapNamedDefault(
     return NO_DEFAULT_EXPORT;
   }
   const { quote, end } = detectCodeStyle(tree, text);
+  const local = getSpecifierName(specifier.local);
   const name = statement.source
     ? ["handler", "appHandler"].find((candidate) => !isNameDeclared(tree, candidate))
-    : specifier.local.name;
+    : local;
   if (name === undefined) {
     return { problem: "it already uses the names handler and appHandler" };
   }
@@ -275,7 +276,8 @@ function wrapNamedDefault(
   const others = statement.specifiers.filter((other) => other !== specifier);
   const otherExports = others.map((other) => text.slice(other.start ?? 0, other.end ?? 0)).join(", ");
   const source = statement.source ? ` from ${quote}${statement.source.value}${quote}` : "";
-  const clause = specifier.local.name === "default" ? name : `{ ${specifier.local.name} as ${name} }`;
+  const imported = text.slice(specifier.local.start ?? 0, specifier.local.end ?? 0);
+  const clause = local === "default" ? name : `{ ${imported} as ${name} }`;
   const handler = statement.source ? { clause, source: statement.source.value } : undefined;
   const remaining = otherExports === "" ? [] : [`export { ${otherExports} }${source}${end}`];
   const exported = `export default ${protect}(${name})${end}`;

@@ -1,5 +1,4 @@
 /** `npx --no-install onecount replay`: shows which clients the rules would have rejected. */
-import { webcrypto } from "node:crypto";
 import { accessSync, constants, existsSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { formatJson } from "../../terminal/json.ts";
@@ -18,8 +17,6 @@ import { runReplay } from "./run.ts";
  */
 export async function replayLogs(args: string[], usage: string): Promise<string> {
   const startedAt = Date.now();
-  // Node 18 has no global `crypto`.
-  (globalThis as { crypto?: unknown }).crypto ??= webcrypto;
   const options = parseReplayArgs(args, usage);
   return emitReport(options, formatReport, async () => {
     const setup = findRules(options.rules, options.env, options.quotas[0]);

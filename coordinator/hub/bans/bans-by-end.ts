@@ -38,7 +38,7 @@ export class BansByEnd<Ban> {
 
   #countEnded(now: number): number {
     let low = 0;
-    for (let high = this.#bans.length; low < high; ) {
+    for (let high = this.#bans.length; low < high;) {
       const middle = (low + high) >>> 1;
       if (this.#getEnd(this.#bans[middle] as Ban) > now) {
         high = middle;

@@ -148,7 +148,7 @@ export class NetworkRows {
 
   #shrinkFirstRow(): void {
     const first = this.#rows.get(NETWORK_PREFIX) ?? new Set();
-    for (let number = 1; first.size > FIRST_ROW_BANS; ) {
+    for (let number = 1; first.size > FIRST_ROW_BANS;) {
       const name = `${NETWORK_PREFIX}:${number.toString(36)}`;
       if ((this.#rows.get(name)?.size ?? 0) + FIRST_ROW_BANS > BANS_PER_ROW) {
         number += 1;

@@ -179,7 +179,7 @@ function selectIndividuals(
 /** Groups one rule's clients by common attributes, largest group first. */
 function buildGroups(members: readonly LimitedSetEntry[]): readonly ClientGroup[] {
   const groups: ClientGroup[] = [];
-  for (let remaining = members; remaining.length > 0; ) {
+  for (let remaining = members; remaining.length > 0;) {
     const common: Record<string, string> = {};
     let group = remaining;
     for (;;) {

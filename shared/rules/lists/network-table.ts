@@ -153,7 +153,7 @@ export function searchTables(
   const view = new DataView(records.buffer, records.byteOffset);
   const size = 4 * words.length + TAIL_BYTES;
   let number = 0;
-  for (let high = records.length / size; number < high; ) {
+  for (let high = records.length / size; number < high;) {
     const middle = (number + high) >>> 1;
     let difference = 0;
     for (let at = 0; at < words.length; at++) {

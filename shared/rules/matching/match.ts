@@ -198,7 +198,7 @@ class PathTrie {
     let node: PathTrie = this;
     let paramCandidates: readonly CompiledPattern[] = NONE;
 
-    for (let position = from; position < path.length; ) {
+    for (let position = from; position < path.length;) {
       if (node.#literalChildren.all.size === 0 && node.#paramChild === undefined) {
         return mergeSorted(node.#fallbackIndex.lookup(path), paramCandidates);
       }

@@ -173,7 +173,7 @@ function scheduleRequests(
   from: number,
   random: Random,
 ): void {
-  for (let left = plan.requests; left > 0; ) {
+  for (let left = plan.requests; left > 0;) {
     const burst = random() < 0.2 ? Math.min(left, 1 + drawBelow(random, 12)) : 1;
     const at = from + random() * plan.lengthMs;
     const client = pick(random, plan.clients);

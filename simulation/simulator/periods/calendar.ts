@@ -1,5 +1,4 @@
 /** Period boundaries according to Temporal. This reference shares no code with the product's calendar. */
-import { Temporal } from "temporal-polyfill";
 
 export type Unit = "hour" | "day" | "week" | "month" | "year";
 

@@ -1,5 +1,4 @@
 /** Draws a period world: one rule with a long window, and a customer whose requests surround the ends of its periods. */
-import { Temporal } from "temporal-polyfill";
 import { drawBelow, type Random, shuffled } from "../../tools/random.ts";
 import { readRules } from "../../tools/read-rules.ts";
 import type { Fault } from "../faults.ts";

@@ -1,16 +1,16 @@
 /** Exponential backoff for retries. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { backoff } from "../../../shared/backoff.ts";
 import { durationMs } from "../../../shared/time.ts";
 
 describe("backoff delays", () => {
-  it("double up to their maximum, with jitter in their upper half", () => {
+  it("double up to their maximum, with jitter in their upper half", async () => {
     const lengths = [0, 1, 2, 3, 9, 99].map((tries) =>
       backoff(durationMs(100), durationMs(1_000), tries, 0.999_999),
     );
     expect(lengths).toEqual([100, 200, 400, 800, 1_000, 1_000]);
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.nat(200),
         fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true }),

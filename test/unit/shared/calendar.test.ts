@@ -1,5 +1,5 @@
 /** Compares calendar days and months with known instants, and with the platform's local time. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import {
   CALENDAR_UNITS,
@@ -65,8 +65,8 @@ describe("any day or month", () => {
     vi.unstubAllEnvs();
   });
 
-  it("starts and ends at midnight in the time zone's local time", () => {
-    fc.assert(
+  it("starts and ends at midnight in the time zone's local time", async () => {
+    await fc.assert(
       fc.property(
         fc.constantFrom("UTC", ...ZONES),
         fc.constantFrom<CalendarUnit>("day", "month"),
@@ -87,8 +87,8 @@ describe("any day or month", () => {
     );
   });
 
-  it("has an alignment that owners of every release can read, and a consecutive index", () => {
-    fc.assert(
+  it("has an alignment that owners of every release can read, and a consecutive index", async () => {
+    await fc.assert(
       fc.property(
         fc.constantFrom(...ZONES),
         fc.constantFrom(...CALENDAR_UNITS),

@@ -1,5 +1,5 @@
 /** Durations and windows. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { getWindowAlignment } from "../../../shared/rules/window-alignment.ts";
 import {
@@ -51,8 +51,8 @@ describe("a duration", () => {
     expect(parseDuration(text)).toBe(length);
   });
 
-  it("is unchanged after it is formatted and parsed", () => {
-    fc.assert(
+  it("is unchanged after it is formatted and parsed", async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 0, max: 2_592_000_000 }), (length) => {
         const formatted = formatDuration(durationMs(length));
         return length > 999_999_999 && formatted.endsWith("ms") ? true : parseDuration(formatted) === length;
@@ -77,8 +77,8 @@ describe("a window", () => {
   });
   const times = fc.integer({ min: -4e12, max: 4e12 }).map(epochMs);
 
-  it("includes its start and excludes its end, so every instant is in exactly one window", () => {
-    fc.assert(
+  it("includes its start and excludes its end, so every instant is in exactly one window", async () => {
+    await fc.assert(
       fc.property(alignments, times, (alignment, now) => {
         const window = windowAt(alignment, now);
         expect(windowStart(alignment, window)).toBeLessThanOrEqual(now);

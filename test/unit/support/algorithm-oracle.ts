@@ -1,6 +1,6 @@
 /** Compares an algorithm's usage entries with a complete log of the client's usage, after each random event. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { getAlgorithm, USAGE_ENTRIES_MAX } from "../../../shared/owner/quota/algorithms.ts";
 import type { RulePolicy } from "../../../shared/protocol/policy.ts";
@@ -169,11 +169,11 @@ export function testAgainstOracle(oracle: Oracle, anyPolicy: fc.Arbitrary<RulePo
     [USAGE_ENTRIES_MAX, cases(100)],
   ])(
     "matches a complete log after up to %i random charges, leases, returns and late reports",
-    (max, numRuns) => {
+    async (max, numRuns) => {
       const agrees = fc.property(anyPolicy, eventLists(max), (policy, events) =>
         compare(policy, events, oracle),
       );
-      fc.assert(agrees, { numRuns });
+      await fc.assert(agrees, { numRuns });
     },
   );
 }

@@ -1,5 +1,5 @@
 /** A faster `unit: "binary"` for `fc.string`. That one keeps a map of a million entries, and takes a second to build it. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 const FIRST_SURROGATE = 0xd800;
 const SURROGATES = 0x800;

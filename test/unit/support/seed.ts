@@ -1,4 +1,4 @@
 /** Sets one seed for all property tests, so that runs are repeatable. `SEED=7 npx vitest run …` uses another. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 fc.configureGlobal({ seed: Number(process.env.SEED ?? 1) });

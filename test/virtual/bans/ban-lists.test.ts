@@ -120,7 +120,7 @@ describe("a list", () => {
       overrides: keys.map((key) => ({ rule: "api", key, limit: 5, until: "forever" })),
     });
     const pages: (string | null)[][] = [];
-    for (let cursor: string | null = null; pages.length === 0 || cursor !== null; ) {
+    for (let cursor: string | null = null; pages.length === 0 || cursor !== null;) {
       const page = await client.listOverrides({ rule: "api", limit: 3, cursor });
       if (page.kind === "failed") {
         throw new Error(page.message);

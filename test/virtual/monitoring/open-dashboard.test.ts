@@ -23,7 +23,7 @@ async function start(options: object = {}) {
 
   /** Sends two requests to `api` and one to `login` every five seconds. */
   async function browse(ms: number): Promise<void> {
-    for (const until = site.now + ms; site.now < until; ) {
+    for (const until = site.now + ms; site.now < until;) {
       await Promise.all([
         london.fetch("/api/items"),
         chicago.fetch("/api/items"),
@@ -63,7 +63,7 @@ describe("a view with data of its own", () => {
     const get = (route: string, body?: object) => fetchApi(isolate, route, body);
     const page = new VirtualDashboard(get, () => site.now, view);
     const watch = async (ms: number): Promise<void> => {
-      for (const until = site.now + ms; site.now < until; ) {
+      for (const until = site.now + ms; site.now < until;) {
         page.render();
         await site.advance(SECOND);
       }
@@ -144,7 +144,7 @@ it.each([
   const { queries } = page;
 
   const browsing = browse(15 * MINUTE);
-  for (const until = site.now + 16 * MINUTE; site.now < until; ) {
+  for (const until = site.now + 16 * MINUTE; site.now < until;) {
     await site.advance(pauseMs);
     await watch(10 * SECOND);
   }

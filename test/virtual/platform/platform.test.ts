@@ -198,7 +198,7 @@ describe("an invocation", () => {
   it("spins on a timer below a millisecond, which is reported", async () => {
     const { isolate } = await deployRunner();
     const spinning = isolate.run(async ({ sleep, now }) => {
-      for (const end = now() + 5; now() < end; ) {
+      for (const end = now() + 5; now() < end;) {
         await sleep(0.9);
       }
     });

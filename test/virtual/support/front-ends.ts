@@ -49,7 +49,7 @@ export function createFrontEnds(getIsolate: () => Isolate) {
     /** Returns the entries on all pages of a list. */
     async list(name: "blocks" | "overrides", query: string): Promise<Json[]> {
       const entries = [];
-      for (let cursor = ""; ; ) {
+      for (let cursor = ""; ;) {
         const { body } = await api(`${name}?${query}${cursor}`);
         entries.push(...body[name]);
         if (body.cursor === null) {

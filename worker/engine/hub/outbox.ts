@@ -246,7 +246,7 @@ export class Outbox {
 
   async #run(session: FlushSession): Promise<void> {
     let isIdle = false;
-    for (let now = NEVER; now < session.endsAt; ) {
+    for (let now = NEVER; now < session.endsAt;) {
       await this.#waitForPoll(session, isIdle);
       if (session !== this.#session) {
         return;

@@ -132,7 +132,7 @@ export async function fetchWithFollowed(
   };
 
   const selected: StoredEntry[] = [];
-  for (let { cursor } = query; selected.length < limit; ) {
+  for (let { cursor } = query; selected.length < limit;) {
     // Without ids, every entry is inactive.
     const page = await fetch({ ...query, hashIds: {}, inactive: true, cursor, limit: PAGE_SIZE_MAX });
     selected.push(...page.filter(isSelected));

@@ -110,7 +110,7 @@ export function splitRow(row: string, separator: string): readonly string[] | un
     return row.split(separator);
   }
   const cells: string[] = [];
-  for (let at = 0; at <= row.length; ) {
+  for (let at = 0; at <= row.length;) {
     // Hand-typed tables often have a space after the separator.
     while (row[at] === " ") {
       at++;

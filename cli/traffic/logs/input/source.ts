@@ -4,11 +4,10 @@
  */
 import { createReadStream } from "node:fs";
 import { pipeline } from "node:stream";
-import { createGunzip } from "node:zlib";
+import { createGunzip, createZstdDecompress } from "node:zlib";
 import { quotePath } from "../../../config/tool.ts";
 import { fail, formatFileError } from "../../../terminal/run.ts";
 import { createDecoder, formatInputName, STDIN } from "../../../terminal/text.ts";
-import { decompressZstd } from "./zstd.ts";
 
 interface Compression {
   readonly name: string;
@@ -77,6 +76,11 @@ function gunzip(bytes: AsyncIterable<Buffer>): AsyncIterable<Buffer> {
   return pipeline(bytes, createGunzip(), () => {});
 }
 
+/** Without the option, a damaged header would silently end the log at the frame before it. */
+function decompressZstd(bytes: AsyncIterable<Buffer>): AsyncIterable<Buffer> {
+  return pipeline(bytes, createZstdDecompress({ rejectGarbageAfterEnd: true }), () => {});
+}
+
 const detectCompression = (head: Buffer): Compression | undefined =>
   COMPRESSIONS.find(({ magic }) => head.toString("hex", 0, magic.length / 2) === magic);
 
@@ -140,10 +144,10 @@ function describeReadError(
   position: string,
 ): string {
   const code = String(error.code);
-  if (compression === undefined || !code.startsWith("Z_")) {
+  if (compression === undefined || !/^(?:Z_|ZSTD_|ERR_TRAILING_JUNK)/.test(code)) {
     return formatFileError(formatInputName(path), error);
   }
   const suffix = compression.name === "gzip" ? "gz" : "zst";
-  const isTruncated = code === "Z_BUF_ERROR";
-  return `cannot read ${formatInputName(path)}: the .${suffix} file is ${isTruncated ? "truncated" : "corrupt"} (after ${position})`;
+  const problem = code === "Z_BUF_ERROR" ? "truncated" : `corrupt: ${error.message}`;
+  return `cannot read ${formatInputName(path)}: the .${suffix} file is ${problem} (after ${position})`;
 }

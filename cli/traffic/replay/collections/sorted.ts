@@ -128,7 +128,7 @@ export class SortedLog {
   #append(block: Buffer): void {
     this.#file ??= openTemporaryFile();
     try {
-      for (let done = 0; done < block.length; ) {
+      for (let done = 0; done < block.length;) {
         done += writeSync(this.#file, block, done, block.length - done, this.#bytesWritten + done);
       }
     } catch (error) {
@@ -142,7 +142,7 @@ export class SortedLog {
   #readBlock(cursor: Cursor): void {
     const { offset, bytes, count } = cursor.blocks[cursor.block] as Block;
     const block = Buffer.allocUnsafeSlow(bytes);
-    for (let done = 0; done < bytes; ) {
+    for (let done = 0; done < bytes;) {
       done += readSync(this.#file as number, block, done, bytes - done, offset + done);
     }
     cursor.entries = this.#packer.unpack(block, count);

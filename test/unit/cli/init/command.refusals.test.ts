@@ -1,6 +1,6 @@
 /** `onecount init` makes all of its changes or none. */
 import { readdirSync, rmSync } from "node:fs";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { stringify } from "smol-toml";
 import { beforeEach, expect, it } from "vitest";
 import { cases } from "../../../length.ts";
@@ -166,7 +166,7 @@ const projects = fc.record({
 
 it("leaves a project byte for byte as it was after a refusal, and otherwise passes the check and is idempotent", async () => {
   const statuses = new Set<number>();
-  const property = fc.asyncProperty(
+  const property = fc.property(
     projects,
     async ({ settings, isToml, otherCode, obstacle, extra, args = [] }) => {
       for (const name of readdirSync(".")) {

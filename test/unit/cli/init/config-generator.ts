@@ -1,5 +1,5 @@
 /** Generates Wrangler configurations in random mixtures of styles, with many comments. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { drawBelow, seededRandom } from "../../../../simulation/tools/random.ts";
 
 type Table = Record<string, unknown>;

@@ -3,7 +3,7 @@
  * once.
  */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { Receipt, Report } from "../../../../plugins/metrics/logic/report.ts";
 import { REPORT_IDLE_MAX, Reporter } from "../../../../plugins/metrics/logic/reporter.ts";
@@ -97,8 +97,8 @@ const events: fc.Arbitrary<readonly Event[]> = fc.array(
 );
 
 describe("reports that isolates send to a hub", () => {
-  it("count each request once, even if a restart loses reports that were not yet stored", () => {
-    fc.assert(
+  it("count each request once, even if a restart loses reports that were not yet stored", async () => {
+    await fc.assert(
       fc.property(events, (sequence) => {
         const hub = new Hub(epochMs(T0));
         // Use up the write budget, so that reports are stored only after it refills.

@@ -1,6 +1,5 @@
 /** Compares period boundaries with Temporal, and tests the formats of an anchor. */
-import fc from "fast-check";
-import { Temporal } from "temporal-polyfill";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
   CALENDAR_UNITS,
@@ -72,8 +71,8 @@ describe("period boundaries", () => {
       };
     });
 
-  it("agree with Temporal across leap years, month ends and clock changes", () => {
-    fc.assert(
+  it("agree with Temporal across leap years, month ends and clock changes", async () => {
+    await fc.assert(
       fc.property(scenarios, ({ unit, timeZone, anchor, at }) => {
         const calendar = buildCalendar(unit, timeZone, anchor);
         const boundaries = listBoundaries(unit, timeZone, anchor, at, 4);

@@ -3,7 +3,7 @@
  * full record. Both paths must produce the same decisions and quotas under every rule.
  */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { buildAuditEvent } from "../../../../plugins/accuracy/logic/audit-event.ts";
 import type { Decision, Quota } from "../../../../shared/isolate/decision.ts";
@@ -65,8 +65,8 @@ const getStates = (world: ManualWorld): unknown => {
     .sort();
 };
 
-it("a client gets the same decisions with a full record as with only a table entry", () => {
-  fc.assert(
+it("a client gets the same decisions with a full record as with only a table entry", async () => {
+  await fc.assert(
     fc.property(steps, fc.array(ruleShape, { minLength: 3, maxLength: 3 }), (sequence, shapes) => {
       const rules = createRules(...shapes);
       const [unclaimed, recorded] = [

@@ -1,5 +1,5 @@
 /** How keys are masked and escaped for display. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { formatKey, maskKey, parseKeyDisplay } from "../../../../shared/keys/display.ts";
 
@@ -51,9 +51,9 @@ describe("formatKey", () => {
     expect(formatKey(key)).toBe(displayed);
   });
 
-  it("escapes reversibly, so two keys never look the same", () => {
+  it("escapes reversibly, so two keys never look the same", async () => {
     const character = fc.constantFrom(...'a1 \\u"\n\u200b\u202e\u05d0\u0661\u2028\ufe0f\u{10800}\ud800');
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(character), (characters) => {
         const key = characters.join("");
         expect(JSON.parse(`"${formatKey(key).replaceAll('"', '\\"')}"`)).toBe(key);

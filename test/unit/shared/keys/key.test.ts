@@ -1,5 +1,5 @@
 /** The hash and the tag of a key, which must be the same in every isolate and release. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { KeyHasher, parseTag } from "../../../../shared/keys/key.ts";
 
@@ -14,9 +14,9 @@ describe("a key's hash", () => {
     }
   });
 
-  test("starts with the tag by which isolates store the key: two signed 32-bit integers", () => {
+  test("starts with the tag by which isolates store the key: two signed 32-bit integers", async () => {
     expect(parseTag("ffffffff80000000aaaaaaaaaaaaaaaa")).toEqual({ hi: -1, lo: -0x80000000 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.string(), (text) => {
         const hasher = new KeyHasher(SECRET, VERSION);
         const hash = hasher.hash(text);

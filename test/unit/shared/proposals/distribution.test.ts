@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { deriveLimit, PeakDistribution, roundLimit } from "../../../../shared/proposals/distribution.ts";
 import { cases } from "../../../length.ts";
@@ -22,11 +22,11 @@ it("one client does not raise a limit, however small the log is", () => {
   expect([derive([5_000]), derive([5_000, 1]), derive([5_000, 1, 1, 1])]).toEqual([30, 30, 30]);
 });
 
-it("5 percent more clients move a limit by at most one step, whatever their peaks are", () => {
+it("5 percent more clients move a limit by at most one step, whatever their peaks are", async () => {
   const crowds = fc.array(fc.tuple(fc.integer({ min: 1, max: 80 }), fc.oneof(fc.nat(12), fc.nat(3_000))), {
     minLength: 1,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(crowds, fc.oneof(fc.nat(100), fc.nat(100_000)), (groups, addedPeak) => {
       const peaks = groups.flatMap(([clients, peak]) => new Array<number>(clients).fill(peak));
       const added = new Array<number>(Math.floor(peaks.length / 20)).fill(addedPeak);

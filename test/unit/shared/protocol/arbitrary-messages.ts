@@ -1,5 +1,5 @@
 /** fast-check generators for messages of every kind, with the full range of each field. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { CALENDAR_UNITS } from "../../../../shared/calendar.ts";
 import type { Command, CommandAction, CommandReply } from "../../../../shared/protocol/commands.ts";
 import type {

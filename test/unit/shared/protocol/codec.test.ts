@@ -1,5 +1,5 @@
 /** Encoding and decoding: valid messages round-trip, invalid ones are reported, and no input throws. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Packr } from "msgpackr";
 import { describe, expect, it } from "vitest";
 import { decodeRow, getUnreadableRowExpiry } from "../../../../shared/owner/row.ts";
@@ -41,14 +41,15 @@ import {
 import { schema1 } from "./legacy/schema-1-fixtures.ts";
 
 const pack = (frame: unknown): Uint8Array => new Packr({ useRecords: false }).pack(frame);
-const sample = <T>(arbitrary: fc.Arbitrary<T>): T => fc.sample(arbitrary, { numRuns: 1, seed: 1 })[0] as T;
+const sample = async <T>(arbitrary: fc.Arbitrary<T>): Promise<T> =>
+  (await fc.sample(arbitrary, { numRuns: 1, seed: 1 }))[0] as T;
 const schema = LEASE_SCHEMA;
 const malformed = { ok: false, error: "malformed" };
 
 describe("a message", () => {
-  it("round-trips: lease requests and replies", () => {
+  it("round-trips: lease requests and replies", async () => {
     const pairs = fc.array(fc.tuple(leaseRequest, leaseReply), { maxLength: 4 });
-    fc.assert(
+    await fc.assert(
       fc.property(pairs, (pairs) => {
         const requests = pairs.map(([leaseRequest]) => leaseRequest);
         const replies = pairs.map(([, leaseReply]) => leaseReply);
@@ -62,13 +63,13 @@ describe("a message", () => {
     );
   });
 
-  it("round-trips: announcements and feed frames", () => {
+  it("round-trips: announcements and feed frames", async () => {
     const watched = fc.record({ forMs: fc.constant(durationMs(5)), keys: fc.array(text, { maxLength: 3 }) });
     const frame = fc.record(
       { feed: text, after: count, upTo: count, watched },
       { requiredKeys: ["feed", "after", "upTo"] },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(announcement, { maxLength: 4 }), frame, (announcements, frame) => {
         expect(decodeAnnouncements(encodeAnnouncements(announcements))).toEqual({
           ok: true,
@@ -84,8 +85,8 @@ describe("a message", () => {
     );
   });
 
-  it("round-trips: commands and their replies", () => {
-    fc.assert(
+  it("round-trips: commands and their replies", async () => {
+    await fc.assert(
       fc.property(command, commandReply, (command, reply) => {
         expect(decodeCommand(encodeCommand(command))).toEqual({ ok: true, schema: SCHEMA, value: command });
         const read = { ok: true, schema: "speaks" in reply ? SCHEMA_MIN : SCHEMA, value: reply };
@@ -95,15 +96,15 @@ describe("a message", () => {
     );
   });
 
-  it("of version 0.10.0 is decoded with a `guarded` command, and with a calendar in `period`", () => {
+  it("of version 0.10.0 is decoded with a `guarded` command, and with a calendar in `period`", async () => {
     const period = { unit: "week", timeZone: "UTC" };
-    const plain = { ...sample(command), rule: { ...POLICY, calendar: period } };
+    const plain = { ...(await sample(command)), rule: { ...POLICY, calendar: period } };
     const guarded = { ...plain, rule: { ...POLICY, calendar: null, period } };
     expect(decodeCommand(encode({ guarded }))).toEqual({ ok: true, schema: SCHEMA, value: plain });
   });
 
-  it("may carry an announcement without `quota`, as hubs store and send them, but no such grant", () => {
-    const { quota: _, ...stored } = sample(announcement);
+  it("may carry an announcement without `quota`, as hubs store and send them, but no such grant", async () => {
+    const { quota: _, ...stored } = await sample(announcement);
     expect(decodeFeed(encodeFeed({ feed: "f", after: 0, upTo: 1, news: [stored] })).ok).toBe(true);
 
     const { quota, ...grant } = new TestOwner().getReply({ want: [1] });
@@ -112,8 +113,12 @@ describe("a message", () => {
     expect([decodeGrant({ ...grant, quota }).ok, decodeGrant(grant)]).toEqual([true, malformed]);
   });
 
-  it("that a hub has retained carries only the remaining durations", () => {
-    const original = { ...sample(announcement), fullMs: durationMs(9_000), claimedMs: durationMs(1_000) };
+  it("that a hub has retained carries only the remaining durations", async () => {
+    const original = {
+      ...(await sample(announcement)),
+      fullMs: durationMs(9_000),
+      claimedMs: durationMs(1_000),
+    };
     const later = restoreAnnouncement(retainAnnouncement(original, NOW), epochMs(NOW + 4_000));
     expect(later).toMatchObject({ fullMs: 5_000, claimedMs: 0 });
   });
@@ -125,8 +130,8 @@ describe("a message", () => {
     ["an override without an end", { kind: "override", limit: 1 }],
     ["a limit of 0", { kind: "override", limit: 0, until: 1 }],
     ["a time of NaN", { kind: "block", until: Number.NaN }],
-  ])("a command with %s is malformed", (_title, action) => {
-    expect(decodeCommand(encode({ ...sample(command), action }))).toEqual({
+  ])("a command with %s is malformed", async (_title, action) => {
+    expect(decodeCommand(encode({ ...(await sample(command)), action }))).toEqual({
       ok: false,
       error: "malformed",
       schema: SCHEMA,
@@ -182,8 +187,8 @@ describe("a message", () => {
     }
   });
 
-  it("that is truncated at any byte is malformed", () => {
-    const bytes = encodeLeaseRequests([sample(leaseRequest)]);
+  it("that is truncated at any byte is malformed", async () => {
+    const bytes = encodeLeaseRequests([await sample(leaseRequest)]);
     for (let length = 0; length < bytes.length; length += 1) {
       expect(decodeLeaseRequests(bytes.subarray(0, length)), `${length} bytes`).toMatchObject(malformed);
     }
@@ -204,7 +209,7 @@ describe("a message", () => {
     expect(decodeReply(encodeReply([]), [request])).toEqual(malformed);
   });
 
-  it("with random or corrupted bytes never makes a decoder throw", () => {
+  it("with random or corrupted bytes never makes a decoder throw", async () => {
     const messages = fc.oneof(
       leaseRequest.map((item) => encodeLeaseRequests([item])),
       announcement.map((item) => encodeAnnouncements([item])),
@@ -222,7 +227,7 @@ describe("a message", () => {
       return copy;
     });
     const request = buildLeaseRequest({ want: [1] });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(fc.uint8Array({ maxLength: 200 }), damaged), (bytes) => {
         expect(typeof decodeReply(bytes, [request]).ok).toBe("boolean");
         for (const read of [

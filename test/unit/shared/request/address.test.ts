@@ -1,6 +1,6 @@
 /** IP addresses are parsed as Node.js and ipaddr.js parse them, and are normalized to one spelling. */
 import { isIPv4, isIPv6 } from "node:net";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import ipaddr from "ipaddr.js";
 import { describe, expect, test } from "vitest";
 import { ClientAddress, normalizeIpAddress } from "../../../../shared/request/address.ts";
@@ -32,14 +32,14 @@ test.each([
   expect(normalizeIpAddress(header)).toBeUndefined();
 });
 
-test("normalizeIpAddress never throws, and accepts only what Node.js considers an IP address", () => {
+test("normalizeIpAddress never throws, and accepts only what Node.js considers an IP address", async () => {
   const text = fc.oneof(
     fc.ipV4(),
     fc.string({ unit: codePoint }),
     fc.string({ unit: fc.constantFrom(..."0123456789abcfx:.%[]/ ") }),
     fc.ipV6().map((address) => address.slice(1)),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(text, (header) => {
       const address = normalizeIpAddress(header);
       const trimmed = header.trim();
@@ -73,8 +73,8 @@ describe("an IPv6 address in hexadecimal notation", () => {
     fc.ipV6(),
   );
 
-  test("is parsed like ipaddr.js does, except that dotted notation and zones are rejected", () => {
-    fc.assert(
+  test("is parsed like ipaddr.js does, except that dotted notation and zones are rejected", async () => {
+    await fc.assert(
       fc.property(almostAddress, (text) => {
         const plain = !/[.%]/.test(text) && ipaddr.IPv6.isValid(text);
         expect(read(text)).toEqual(plain ? ipaddr.IPv6.parse(text).parts : undefined);
@@ -83,9 +83,9 @@ describe("an IPv6 address in hexadecimal notation", () => {
     );
   });
 
-  test("is normalized to its /64 network, formatted like ipaddr.js does", () => {
+  test("is normalized to its /64 network, formatted like ipaddr.js does", async () => {
     const groups = fc.array(fc.oneof(fc.constant(0), fc.nat(0xffff)), { minLength: 4, maxLength: 4 });
-    fc.assert(
+    await fc.assert(
       fc.property(groups, (network) => {
         const address = new ipaddr.IPv6([...network, 0, 0, 0, 0]).toRFC5952String();
         expect(normalizeIpAddress(new ipaddr.IPv6([...network, 1, 2, 3, 4]).toString())).toBe(
@@ -114,8 +114,8 @@ describe("the bytes of a ClientAddress", () => {
   const toHex = ({ words, bytes }: ClientAddress): string =>
     Buffer.from(Int32Array.from(words).buffer).subarray(0, bytes).toString("hex");
 
-  test("are equal for two headers if and only if their formatted addresses are equal", () => {
-    fc.assert(
+  test("are equal for two headers if and only if their formatted addresses are equal", async () => {
+    await fc.assert(
       fc.property(header, header, (one, other) => {
         const [a, b] = [new ClientAddress().read(one), new ClientAddress().read(other)];
         expect(toHex(a) === toHex(b)).toBe(a.format(64) === b.format(64));

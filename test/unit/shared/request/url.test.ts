@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { parseHostAndPath } from "../../../../shared/request/url.ts";
 import { cases } from "../../../length.ts";
@@ -45,10 +45,10 @@ describe("parseHostAndPath", () => {
     expect(parseHostAndPath(url)).toBeUndefined();
   });
 
-  test("agrees with URL whenever it returns a result", () => {
+  test("agrees with URL whenever it returns a result", async () => {
     const piece = fc.constantFrom(..."ab./:?#%@\\ -_;é0", "..", "xn--", "//", "[", "localhost", ".com", "1");
     const url = fc.array(piece, { maxLength: 12 }).map((pieces) => `https://a${pieces.join("")}`);
-    fc.assert(
+    await fc.assert(
       fc.property(url, (text) => {
         const result = parseHostAndPath(text);
         if (result !== undefined) {

@@ -1,5 +1,5 @@
 /** Version 0.10.0 decodes the messages of the current code, and the current code decodes what it encodes. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { PREVIOUS } from "../../../previous-release.ts";
 import { current, previous } from "../../support/released-code.ts";
@@ -15,8 +15,8 @@ describe.skipIf(PREVIOUS === undefined).each([
   ["from", previous, current],
   ["to", current, previous],
 ])("%s version 0.10.0", (_direction, from, to) => {
-  it("lease requests and their replies are decoded unchanged", () => {
-    fc.assert(
+  it("lease requests and their replies are decoded unchanged", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(leaseRequest, leaseReply), { maxLength: 4 }), (pairs) => {
         const requests = pairs.map(([item]) => item);
         const replies = pairs.map(([, item]) => item);
@@ -26,8 +26,8 @@ describe.skipIf(PREVIOUS === undefined).each([
     );
   });
 
-  it("announcements are decoded unchanged, alone and in a hub's feed", () => {
-    fc.assert(
+  it("announcements are decoded unchanged, alone and in a hub's feed", async () => {
+    await fc.assert(
       fc.property(fc.array(announcement, { maxLength: 4 }), (news) => {
         // Version 0.10.0 drops `isSurvey`, which only saves the dashboard a read.
         const known = to === previous ? news.map(({ isSurvey: _, ...fields }) => fields) : news;
@@ -38,8 +38,8 @@ describe.skipIf(PREVIOUS === undefined).each([
     );
   });
 
-  it("commands and their replies are decoded unchanged", () => {
-    fc.assert(
+  it("commands and their replies are decoded unchanged", async () => {
+    await fc.assert(
       fc.property(command, commandReply, (command, reply) => {
         expect(to.decodeCommand(from.encodeCommand(command))).toMatchObject({ value: command });
         expect(to.decodeCommandReply(from.encodeCommandReply(reply))).toMatchObject({ value: reply });

@@ -1,5 +1,5 @@
 /** Random traffic in a mixed fleet whose owner is upgraded and rolled back. The client never exceeds its limit. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { getCapacity } from "../../../../shared/rules/bounds/capacity.ts";
 import type { EpochMs } from "../../../../shared/time.ts";
@@ -53,10 +53,10 @@ function getMaxExcess(admitted: readonly Admitted[], allowedIn: (ms: number) => 
 describe.skipIf(PREVIOUS === undefined)("a mixed fleet with version 0.10.0", () => {
   it.each(["sliding-window", "fixed-window", "token-bucket"])(
     "%s: allows no more than the limit, and the full limit again after two idle windows",
-    (algorithm) => {
+    async (algorithm) => {
       const rule = { limit: LIMIT, window: "60s", threshold: 1, lease: 0, grace: 0, algorithm };
       const isolates = fc.array(release, { minLength: 4, maxLength: 4 });
-      fc.assert(
+      await fc.assert(
         fc.property(isolates, release, fc.array(step, { maxLength: 60 }), (isolates, owner, steps) => {
           const fleet = new Fleet({ rule, isolates, owner });
           const admitted = runSteps(fleet, steps);

@@ -5,7 +5,7 @@
  * The simulator checks a similar bound, but does not replace these tests. It has its own formula, tolerates 2 ms
  * and clock errors at the edges of a window, and never draws a limit of 1. These tests allow no tolerance.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { getWindowBound } from "../../../../shared/rules/bounds/bound.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
@@ -114,8 +114,8 @@ function checkSchedule(
 }
 
 describe("with lost, duplicated, reordered and delayed messages, and owner restarts", () => {
-  it("isolates with skewed clocks allow at most limit + (isolates − 1) × (threshold − 1) per window, with or without leases", () => {
-    fc.assert(
+  it("isolates with skewed clocks allow at most limit + (isolates − 1) × (threshold − 1) per window, with or without leases", async () => {
+    await fc.assert(
       fc.property(
         schedules([0]),
         settingsUpTo(8),
@@ -126,8 +126,8 @@ describe("with lost, duplicated, reordered and delayed messages, and owner resta
     );
   });
 
-  it("each of two rules stays within its bound, whether a request is covered by one of them or by both", () => {
-    fc.assert(
+  it("each of two rules stays within its bound, whether a request is covered by one of them or by both", async () => {
+    await fc.assert(
       fc.property(schedules([0], [1], [0, 1]), settingsUpTo(5), settingsUpTo(5), (steps, first, second) =>
         checkSchedule(steps, createRules(first, second)),
       ),
@@ -158,8 +158,8 @@ describe("with leases and grace", () => {
     ),
   );
 
-  it("lost, duplicated and reordered messages and owner restarts never cause more than the maximum overshoot", () => {
-    fc.assert(
+  it("lost, duplicated and reordered messages and owner restarts never cause more than the maximum overshoot", async () => {
+    await fc.assert(
       fc.property(steps, sizes, (sequence, size) => {
         const rule = ruleWith(size);
         const world = new ManualWorld({ nodes: ISOLATES, rules: [rule] });
@@ -185,9 +185,9 @@ describe("with leases and grace", () => {
     );
   });
 
-  it("a client under its limit is never rejected while no message is lost, whatever other isolates have leased", () => {
+  it("a client under its limit is never rejected while no message is lost, whatever other isolates have leased", async () => {
     const sent = fc.array(fc.record({ at: fc.nat(2), ms: fc.constantFrom(30, 60, 400) }), { maxLength: 40 });
-    fc.assert(
+    await fc.assert(
       fc.property(sent, sizes, (sequence, size) => {
         const world = new ManualWorld({ nodes: 3, rules: [ruleWith(size)], sets: 1 });
         let count = 0;

@@ -1,5 +1,5 @@
 /** The maximum that several isolates allow together under a token bucket, in any interval. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { getBucketBound } from "../../../../shared/rules/bounds/bound.ts";
 import { durationMs } from "../../../../shared/time.ts";
@@ -37,8 +37,8 @@ const steps = fc.array(
 describe("a token bucket at several isolates", () => {
   it.each([true, false])(
     "allows no more than its bound in any interval (announcements are delivered: %s)",
-    (announces) => {
-      fc.assert(
+    async (announces) => {
+      await fc.assert(
         fc.property(rules, steps, (sizes, steps) => {
           const rule = ruleWith({ ...sizes, algorithm: "token-bucket", window: durationMs(LENGTH) });
           const world = new ManualWorld({ nodes: SOURCES, rules: [rule], announces });

@@ -1,5 +1,5 @@
 /** No content of a request makes the code that reads it throw. `FUZZ_CASES` and `SEED` select more or other requests. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { formatKey, maskKey } from "../../../../shared/keys/display.ts";
 import { escapeNonAscii } from "../../../../shared/request/path.ts";
@@ -95,20 +95,20 @@ const text = fc.tuple(prefix, fc.array(piece, { maxLength: 12 })).map((parts) =>
 const numRuns = Number(process.env.FUZZ_CASES ?? cases(3_000));
 const timeout = 60_000 + 10 * numRuns;
 
-it("reads any short request", { timeout }, () => {
-  fc.assert(fc.property(method, fc.dictionary(place, text), readRequest), { numRuns });
+it("reads any short request", { timeout }, async () => {
+  await fc.assert(fc.property(method, fc.dictionary(place, text), readRequest), { numRuns });
 });
 
-it("reads any short key that code passes", { timeout }, () => {
-  fc.assert(fc.property(text, readKey), { numRuns });
+it("reads any short key that code passes", { timeout }, async () => {
+  await fc.assert(fc.property(text, readKey), { numRuns });
 });
 
 /** Cloudflare's limit on all headers of a request. */
 const LONG = 128 * 1024;
 
-it("reads values that repeat one pattern up to the platform's limit", { timeout }, () => {
+it("reads values that repeat one pattern up to the platform's limit", { timeout }, async () => {
   const unit = fc.array(piece, { minLength: 1, maxLength: 2 }).map((pieces) => pieces.join(""));
-  fc.assert(
+  await fc.assert(
     fc.property(method, place, prefix, unit, piece, (verb, name, start, repeated, end) => {
       const value = start.padEnd(LONG, repeated) + end;
       readRequest(verb, { [name]: value });

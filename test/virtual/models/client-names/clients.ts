@@ -1,5 +1,5 @@
 /** Draws a rule's key and a client of it, with the names by which the client's own request identifies it. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { RequestOptions } from "../../support/isolate.ts";
 
 /** The values of each key part, as clients send them. */

@@ -2,7 +2,6 @@
  * An independent record of one customer of examples/paid-api. It shares no code with Onecount or with the example: its periods come
  * from Temporal, and its numbers from the responses that the customer has received.
  */
-import { Temporal } from "temporal-polyfill";
 
 export type Plan = "free" | "starter" | "pro";
 

@@ -1,6 +1,6 @@
 /** `isMadeRedundantBy` decides whether another rule always rejects first. Its answers are compared with the owners' algorithms. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { isMadeRedundantBy } from "../../../../../cli/check/rule-warnings/redundant-rules.ts";
 import { getAlgorithm } from "../../../../../shared/owner/quota/algorithms.ts";
@@ -150,9 +150,9 @@ describe("a rule that is reported as redundant", () => {
   const toFields = ({ burst, ...fields }: { algorithm: string; burst: number }) =>
     fields.algorithm === "token-bucket" ? { ...fields, burst } : fields;
 
-  test("allows every request that the other rule allows, for random arrival times", () => {
+  test("allows every request that the other rule allows, for random arrival times", async () => {
     let redundantCases = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(
         limits,
         limits,

@@ -1,6 +1,6 @@
 /** `editConfig` adds the changes of `init` to configurations in any style, and preserves the existing text. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parse as parseJsonc } from "jsonc-parser";
 import { parse as parseToml } from "smol-toml";
 import { describe, expect, it } from "vitest";
@@ -47,7 +47,7 @@ function listComments(text: string, mark: string): (string | undefined)[][] {
 
 describe.each(["json", "toml"] as const)("a configuration in %s", (format) => {
   const { write, read, mark } = LANGUAGES[format];
-  it("gets the planned changes, and keeps its existing text, comments and line endings", () => {
+  it("gets the planned changes, and keeps its existing text, comments and line endings", async () => {
     const inputs = fc.tuple(configs, fc.noBias(fc.nat()), fc.constantFrom("\n", "\r\n"));
     const property = fc.property(inputs, ([config, seed, lineEnd]) => {
       const text = write(config, createStyle(seed)).replaceAll("\n", lineEnd);
@@ -69,6 +69,6 @@ describe.each(["json", "toml"] as const)("a configuration in %s", (format) => {
       }
       expect(planConfigChanges(read(edited))).toEqual([]);
     });
-    fc.assert(property, { numRuns: cases(1_000) });
+    await fc.assert(property, { numRuns: cases(1_000) });
   });
 });

@@ -4,7 +4,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { runInNewContext } from "node:vm";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import type { LogEntry } from "../../../../../cli/traffic/logs/entry.ts";
 import { splitRow } from "../../../../../cli/traffic/logs/formats/table.ts";
@@ -26,7 +26,7 @@ function containsTime(at: number, line: string): boolean {
   return line.includes(clock) || line.includes(String(Math.floor(at / 1_000)));
 }
 
-test("a randomly mutated line is either skipped, or yields a client and a time that it contains", () => {
+test("a randomly mutated line is either skipped, or yields a client and a time that it contains", async () => {
   const change = fc.record({
     at: fc.nat(600),
     drop: fc.nat(12),
@@ -50,7 +50,7 @@ test("a randomly mutated line is either skipped, or yields a client and a time t
       ),
     ),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(...LINES), fc.array(change, { maxLength: 4 }), (line, changes) => {
       let text = line;
       for (const { at, drop, put } of changes) {
@@ -66,9 +66,9 @@ test("a randomly mutated line is either skipped, or yields a client and a time t
   );
 });
 
-test("arbitrary text never makes the reader throw", () => {
+test("arbitrary text never makes the reader throw", async () => {
   const reader = new LineReader();
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.oneof(
         fc.string({ unit: codePoint }),
@@ -89,7 +89,7 @@ test("arbitrary text never makes the reader throw", () => {
  */
 const LINE_DEADLINE_MS = 5_000;
 
-test("a long, repetitive line does not cause catastrophic backtracking", () => {
+test("a long, repetitive line does not cause catastrophic backtracking", async () => {
   const heads = LINES.map((line) => line.slice(0, 150));
   const fragments = [
     '"',
@@ -108,7 +108,7 @@ test("a long, repetitive line does not cause catastrophic backtracking", () => {
     "\t",
     "\\x41",
   ];
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.constantFrom("", "{", "#Fields: ", "ClientIP,time,", ...heads),
       fc.constantFrom(...fragments),
@@ -122,9 +122,9 @@ test("a long, repetitive line does not cause catastrophic backtracking", () => {
   );
 });
 
-test("a line is parsed the same way alone and after lines in other formats", () => {
+test("a line is parsed the same way alone and after lines in other formats", async () => {
   const plain = LINES.filter((line) => !line.startsWith("#") && !line.includes("\t"));
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(fc.constantFrom(...plain.filter((line) => !line.startsWith("ClientIP"))), { maxLength: 8 }),
       (lines) => {
@@ -138,7 +138,7 @@ test("a line is parsed the same way alone and after lines in other formats", () 
   );
 });
 
-test("client-controlled fields cannot forge another IP address or time", () => {
+test("client-controlled fields cannot forge another IP address or time", async () => {
   // Servers escape only quotes and non-text bytes. The client controls the rest of its user name, request and user
   // agent.
   const word = fc.oneof(
@@ -151,7 +151,7 @@ test("client-controlled fields cannot forge another IP address or time", () => {
       "x 192.0.2.66 -",
     ),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(word, word, word, (user, target, agent) => {
       const line = `203.0.113.9 - ${user || "-"} [17/Dec/2025:09:03:01 +0000] "GET /${target} HTTP/1.1" 200 12 "-" "${agent}"`;
       for (const { client, at } of listEntries(new LineReader().read(line))) {
@@ -162,9 +162,9 @@ test("client-controlled fields cannot forge another IP address or time", () => {
   );
 });
 
-test("splitRow returns the original cells of a quoted row", () => {
+test("splitRow returns the original cells of a quoted row", async () => {
   const cell = fc.string().map((text) => text.replace(/[\r\n]/g, ""));
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(cell, { minLength: 1 }),
       fc.constantFrom(",", ";", "\t", "|"),

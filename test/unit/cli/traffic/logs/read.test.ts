@@ -38,6 +38,13 @@ describe("a compressed log", () => {
     await expect(readText(many.fill(0xff, 20, 60))).rejects.toThrow(/the \.zst file is corrupt/);
   });
 
+  test("in zstd is reported if a checksum is wrong, or the header of a later frame is damaged", async () => {
+    const compress = () =>
+      zlib.zstdCompressSync(LINE, { params: { [zlib.constants.ZSTD_c_checksumFlag]: 1 } });
+    await expect(readText(compress().fill(0, compress().length - 4))).rejects.toThrow(/corrupt.*checksum/);
+    await expect(readText(Buffer.concat([compress(), compress().fill(0, 0, 4)]))).rejects.toThrow(/corrupt/);
+  });
+
   test("may start with a skippable frame, as pzstd writes it", async () => {
     const skippable = Buffer.from("502a4d180400000000000000", "hex");
     const log = Buffer.concat([skippable, zlib.zstdCompressSync(LINE)]);

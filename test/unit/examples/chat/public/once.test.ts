@@ -1,5 +1,5 @@
 /** The chat example's protocol, over a network that loses, duplicates and delays messages. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { isNew, Outbox } from "../../../../../examples/chat/public/once.js";
 import { cases } from "../../../../length.ts";
@@ -53,13 +53,13 @@ function sendAll(messages: readonly string[], faults: readonly Fault[]): readonl
   return delivered;
 }
 
-it("the chat delivers each message once and in order, despite lost, duplicated and delayed messages", () => {
+it("the chat delivers each message once and in order, despite lost, duplicated and delayed messages", async () => {
   const messages = fc.array(fc.string(), { maxLength: 20 });
   const faults = fc.array(fc.constantFrom(...FAULTS), { maxLength: 100 });
   const property = fc.property(messages, faults, (sent, drawnFaults) => {
     expect(sendAll(sent, drawnFaults)).toEqual(sent);
   });
-  fc.assert(property, { seed: 1, numRuns: cases(2_000) });
+  await fc.assert(property, { seed: 1, numRuns: cases(2_000) });
 });
 
 it("the chat's outbox repeats a message until it is acknowledged, and only then sends the next one", () => {

@@ -162,7 +162,7 @@ function runAudit(definition: object, seed: number) {
   report();
   const begin = world.scheduler.now + 60_000;
   world.runUntil(begin);
-  for (let reportAt = begin; world.scheduler.now < begin + 120_000; ) {
+  for (let reportAt = begin; world.scheduler.now < begin + 120_000;) {
     world.runUntil(world.scheduler.now + random() * 1_000);
     // The traffic has bursts and pauses.
     const isPause = Math.floor(world.scheduler.now / 20_000) % 3 === 0;

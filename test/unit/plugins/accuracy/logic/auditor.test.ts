@@ -1,6 +1,6 @@
 /** The auditor compares the decisions that isolates report for audited keys with an exact counter. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { decodeAudit, encodeAudit } from "../../../../../plugins/accuracy/logic/audit-row.ts";
 import {
@@ -557,9 +557,9 @@ describe("the auditor's exact counter", () => {
 
   it.each(["fixed-window", "sliding-window", "token-bucket"] as const)(
     "finds no overshoot or undershoot in the decisions of an ideal limiter: %s",
-    (algorithm) => {
+    async (algorithm) => {
       const rule = createRule({ algorithm, limit: 12, burst: 12 });
-      fc.assert(
+      await fc.assert(
         fc.property(requests, (sequence) => {
           const audit = new AuditFixture(rule);
           const isAllowed = createExactLimiter(rule);

@@ -1,6 +1,6 @@
 /** Keys come from clients, so the usage CSV must be harmless in a spreadsheet and in a terminal. */
 import { parse } from "csv-parse/sync";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { toCsv } from "../../../../../plugins/api/monitoring/usage-csv.ts";
 
@@ -22,9 +22,9 @@ it.each([
   expect(formatRow(key)).toBe(`${cell},2026-12-01,1,0,0,false`);
 });
 
-it("has no formula cell, whichever separator a spreadsheet expects", () => {
+it("has no formula cell, whichever separator a spreadsheet expects", async () => {
   const keys = fc.string({ unit: fc.constantFrom(...'=+-@;,"\t\r\n a1') });
-  fc.assert(
+  await fc.assert(
     fc.property(keys, (key) => {
       const row = formatRow(key);
       const [cells] = parse(row) as [string[]];

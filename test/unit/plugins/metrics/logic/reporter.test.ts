@@ -3,7 +3,7 @@
  * once.
  */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
   decodeReceipt,
@@ -363,8 +363,8 @@ describe("a restarted hub", () => {
 });
 
 describe("a hub's totals", () => {
-  it("include each request once, despite lost messages, duplicates and restarts", () => {
-    fc.assert(
+  it("include each request once, despite lost messages, duplicates and restarts", async () => {
+    await fc.assert(
       fc.property(fc.array(eventArbitrary, { maxLength: 60 }), (events) => {
         const { expected, actual } = runScenario(events);
         expect(actual).toEqual(expected);

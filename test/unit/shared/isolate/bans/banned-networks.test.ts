@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { BannedNetworks } from "../../../../../shared/isolate/bans/banned-networks.ts";
 import { ClientAddress } from "../../../../../shared/request/address.ts";
@@ -20,12 +20,12 @@ it("skips repeated changes, and reports missing ones", () => {
   expect([receive("a.5", 40, 50), getEnd()]).toEqual([true, 50]);
 });
 
-it("finds the same bans before and after it merges the changes", () => {
+it("finds the same bans before and after it merges the changes", async () => {
   const networkTexts = ["10.0.0.0/8", "10.0.0.0/16", "10.0.0.0/24", "10.0.1.0/24", "10.0.0.7/32"];
   const change = fc.tuple(fc.constantFrom("v", "w"), fc.constantFrom(...networkTexts), fc.nat(4));
   const client = new ClientAddress().read("10.0.0.7");
 
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(change, { minLength: 150, maxLength: 200 }), (changes) => {
       const networks = new BannedNetworks([]);
       const ends = new Map<string, number>();

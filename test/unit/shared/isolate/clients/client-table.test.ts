@@ -1,6 +1,6 @@
 /** The client table: its size, the accuracy of its counters, and evictions from a full set. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { applyAnnouncement } from "../../../../../shared/isolate/announcements.ts";
 import { ClientTable, type RecordHooks } from "../../../../../shared/isolate/clients/client-table.ts";
@@ -206,9 +206,9 @@ const flood: fc.Arbitrary<readonly Event[]> = fc.array(
   { minLength: 20, maxLength: 60 },
 );
 
-it("an isolate allows at most threshold − 1 locally in any window, however often the client is evicted", () => {
+it("an isolate allows at most threshold − 1 locally in any window, however often the client is evicted", async () => {
   const windowMs = 1_000;
-  fc.assert(
+  await fc.assert(
     fc.property(flood, fc.integer({ min: 1, max: 6 }), (events, threshold) => {
       const rule = ruleWith({ threshold, window: durationMs(windowMs), limit: 10 });
       const { table, spend, announce } = createIsolate(2, rule);

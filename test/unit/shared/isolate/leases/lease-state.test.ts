@@ -1,5 +1,5 @@
 /** How an isolate handles late, duplicated and lost replies, and clock skew. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { BLOCK_TTL } from "../../../../../shared/isolate/bans/blocks.ts";
 import { listClientStates } from "../../../../../shared/isolate/view.ts";
@@ -189,7 +189,7 @@ describe("an isolate", () => {
     expect(() => reservation && client?.lease.settle(reservation, 1, at(2_000))).not.toThrow();
   });
 
-  it("never rejects a request that fits the limit while no message is lost", () => {
+  it("never rejects a request that fits the limit while no message is lost", async () => {
     const requests = fc.array(fc.record({ at: fc.nat(3), cost: fc.constantFrom(1, 1, 2) }), {
       maxLength: 30,
     });
@@ -200,7 +200,7 @@ describe("an isolate", () => {
         lease: fc.constantFrom(0, "auto" as const),
       }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(requests, sizes, (sent, size) => {
         const world = new ManualWorld({ nodes: 4, rules: [ruleWith(size)], sets: 1 });
         let count = 0;

@@ -1,7 +1,7 @@
 /**
  * Rate limit headers and error bodies. An independent parser checks that the headers are RFC 9651 structured fields.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type Item, parseDictionary, parseList, serializeList } from "structured-headers";
 import { describe, expect, it } from "vitest";
 import {
@@ -62,7 +62,7 @@ describe("the RateLimit and RateLimit-Policy headers", () => {
     );
   });
 
-  it("parse back to the same values for any rules, and never parse as dictionaries", () => {
+  it("parse back to the same values for any rules, and never parse as dictionaries", async () => {
     const characters = "!#$%&'*+-.^_`|~0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
     const unit = fc.constantFrom(...characters);
     const member = fc.record({
@@ -72,7 +72,7 @@ describe("the RateLimit and RateLimit-Policy headers", () => {
       remaining: fc.integer({ min: 0, max: LIMIT_MAX }),
       reset: fc.integer({ min: 0, max: 2_592_000 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(member, { minLength: 1, maxLength: 64 }), (members) => {
         const policies = formatPolicyHeader(
           members.map((item) => createPolicy(item.name, item.limit, item.seconds)),
@@ -123,9 +123,9 @@ describe("the RateLimit and RateLimit-Policy headers", () => {
   });
 });
 
-it("Retry-After is the wait in seconds, rounded up, at least 1, and never less than any rule's t parameter", () => {
+it("Retry-After is the wait in seconds, rounded up, at least 1, and never less than any rule's t parameter", async () => {
   expect([36.001, 37, 0, -5].map(formatRetryAfter)).toEqual(["37", "37", "1", "1"]);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 0, max: 1e10 }), (ms) => {
       const [, t] = formatRateLimitHeader([createQuota("a", 0, ms / 1_000)], NOW).split("t=");
       expect(Number(formatRetryAfter(ms / 1_000))).toBeGreaterThanOrEqual(Number(t));

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parseList } from "structured-headers";
 import { describe, expect, it } from "vitest";
 import { joinHeaders, parseListMembers } from "../../../../../shared/isolate/response/joined-headers.ts";
@@ -91,7 +91,7 @@ describe("merging the legacy X-RateLimit headers", () => {
   });
 });
 
-it("parseListMembers accepts exactly the lists that an RFC 9651 parser accepts", () => {
+it("parseListMembers accepts exactly the lists that an RFC 9651 parser accepts", async () => {
   const piece = fc.constantFrom(
     ...[
       '"a b"',
@@ -116,7 +116,7 @@ it("parseListMembers accepts exactly the lists that an RFC 9651 parser accepts",
     ...[":=YQ:", ":YWI:", ":YQ==:", ":YQ=:", ":YQ===:", ":YWJj:", ":Y:"],
     ...[";q=5", ";w=60", ";pk=:YWI=:", ';qu="x,y"', "/", "(", ")", "\t"],
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(piece, { maxLength: 7 }), (pieces) => {
       const field = pieces.join("").trim();
       // An inner list does not name a quota.

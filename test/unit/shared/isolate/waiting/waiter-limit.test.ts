@@ -1,5 +1,5 @@
 /** The limit on waiting requests in one isolate, over all clients. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { LocalLimits } from "../../../../../shared/isolate/clients/local-limits.ts";
 import { WAIT_MAX } from "../../../../../shared/isolate/timeouts.ts";
@@ -82,9 +82,9 @@ describe("the waiter limit", () => {
     expect(limit.canAdd(0, at(2))).toBe(true);
   });
 
-  it("never exceeds WAITERS_MAX_ALL, whichever requests arrive and leave", () => {
+  it("never exceeds WAITERS_MAX_ALL, whichever requests arrive and leave", async () => {
     const move = fc.record({ key: fc.nat(5), enters: fc.nat(3_000), leave: fc.nat(3_000) });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(move, { maxLength: 20 }), (moves) => {
         const limit = new WaiterLimit();
         const waiting: Waiter[][] = [[], [], [], [], [], []];

@@ -1,5 +1,5 @@
 /** Refunds at the owner and at isolates. A refund never exceeds the charged cost. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { type KeyHasher, parseTag } from "../../../../../shared/keys/key.ts";
 import { durationMs } from "../../../../../shared/time.ts";
@@ -88,9 +88,9 @@ describe("the owner", () => {
     expect(owner.restart().getReply({ source: "c.1", want: [50, 1] })).toMatchObject({ credit: 1 });
   });
 
-  it("always counts exactly the charges minus the refunds", () => {
+  it("always counts exactly the charges minus the refunds", async () => {
     const step = fc.record({ cost: fc.integer({ min: 1, max: 6 }), isRefund: fc.boolean() });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 20 }), (steps) => {
         const owner = new TestOwner({ algorithm: "sliding-window", limit: 12 });
         owner.getReply({});
@@ -167,7 +167,7 @@ describe("an isolate", () => {
     expect([isAllowed(), isAllowed(), isAllowed()]).toEqual([true, true, false]);
   });
 
-  it("allows exactly the limit plus the refunds, together with its owner and another isolate", () => {
+  it("allows exactly the limit plus the refunds, together with its owner and another isolate", async () => {
     const step = fc.record({
       cost: fc.integer({ min: 1, max: 5 }),
       node: fc.nat(1),
@@ -175,7 +175,7 @@ describe("an isolate", () => {
       ms: fc.integer({ min: 4_000, max: 25_000 }),
     });
     const exact = { name: "a", limit: 9, window: "1m", threshold: 1, lease: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 25 }), (steps) => {
         const world = new ManualWorld({ nodes: 2, rules: readRules([exact]) });
         let spent: { at: number; cost: number }[] = [];

@@ -1,6 +1,6 @@
 /** Operator commands on a client's account: reset, block, unblock, override and peek. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { FOREVER } from "../../../../../shared/forever.ts";
 import { Feed } from "../../../../../shared/hub/feed.ts";
@@ -461,7 +461,7 @@ describe("a command", () => {
     expect(owner.result({ kind: "peek" }, 10_000)).not.toHaveProperty("retryAt");
   });
 
-  it("peek predicts the owner's reply to the next request, for any cost", () => {
+  it("peek predicts the owner's reply to the next request, for any cost", async () => {
     const step = fc.record({
       source: fc.constantFrom(A, B),
       pauseMs: fc.constantFrom(0, 50, 1_000, 20_000),
@@ -482,7 +482,7 @@ describe("a command", () => {
       blockForMs: fc.constantFrom(undefined, durationMs(30_000)),
       lease: fc.constantFrom(0.3, AUTO_LEASE_FRACTION),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(
         rule,
         fc.array(step, { maxLength: 8 }),

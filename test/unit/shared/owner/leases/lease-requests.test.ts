@@ -2,7 +2,7 @@
  * Lease requests carry running totals, so an owner's counter matches the isolates' usage under any message
  * schedule.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { getAlgorithm } from "../../../../../shared/owner/quota/algorithms.ts";
 import type { LeaseRequest } from "../../../../../shared/protocol/messages.ts";
@@ -158,8 +158,8 @@ const grid = (lengthMs: number) => ({
 });
 
 describe("an owner's counter", () => {
-  it("equals the isolates' usage despite lost, duplicated, reordered and late messages, and restarts", () => {
-    fc.assert(
+  it("equals the isolates' usage despite lost, duplicated, reordered and late messages, and restarts", async () => {
+    await fc.assert(
       fc.property(fc.array(event, { maxLength: 30 }), fc.integer({ min: 1, max: 31 }), (events, limit) => {
         play(events, { limit, grid: grid(1_000_000) });
       }),
@@ -169,8 +169,8 @@ describe("an owner's counter", () => {
 
   it.each(["fixed-window", "sliding-window"] as const)(
     "includes only the usage of the last window: %s",
-    (algorithm) => {
-      fc.assert(
+    async (algorithm) => {
+      await fc.assert(
         fc.property(fc.array(event, { maxLength: 30 }), fc.integer({ min: 1, max: 31 }), (events, limit) => {
           play(events, { algorithm, limit, grid: grid(1_000) });
         }),

@@ -1,6 +1,6 @@
 /** The sliding window, compared with a complete log of the usage. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { getAlgorithm, USAGE_ENTRIES_MAX } from "../../../../../shared/owner/quota/algorithms.ts";
 import type { RulePolicy } from "../../../../../shared/protocol/policy.ts";
@@ -19,14 +19,14 @@ const window = getAlgorithm(policy);
 describe("the sliding window", () => {
   testAgainstOracle(oracle, policies("sliding-window"));
 
-  it("is exact to the millisecond for the largest limits and longest windows", () => {
+  it("is exact to the millisecond for the largest limits and longest windows", async () => {
     const sizes = fc.constantFrom<[number, number]>(
       [868_720, 2_592_000_000],
       [2_251_799_813, 1_000_000],
       [26_000_000, 86_400_000],
     );
     const parts = fc.array(fc.tuple(fc.nat(1_000), fc.nat(1_000)), { minLength: 1, maxLength: 8 });
-    fc.assert(
+    await fc.assert(
       fc.property(sizes, parts, fc.nat(1_000), ([limit, length], parts, elapsed) => {
         const big = { ...policy, limit, grid: { lengthMs: durationMs(length), offsetMs: durationMs(0) } };
         const slots: Spending[] = [];
@@ -90,7 +90,7 @@ describe("the sliding window", () => {
     }
   });
 
-  it("never expires merged entries early, and at most 2 / USAGE_ENTRIES_MAX of a window late", () => {
+  it("never expires merged entries early, and at most 2 / USAGE_ENTRIES_MAX of a window late", async () => {
     const busy = { ...policy, limit: 5_000 };
     const late = (2 * MINUTE) / USAGE_ENTRIES_MAX;
     const pauses = fc.array(fc.nat({ max: 40 }), {
@@ -98,7 +98,7 @@ describe("the sliding window", () => {
       maxLength: 3 * USAGE_ENTRIES_MAX,
       size: "max",
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 4 }), pauses, (scale, pauses) => {
         const slots: Spending[] = [];
         const history: Spending[] = [];

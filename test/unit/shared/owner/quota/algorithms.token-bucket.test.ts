@@ -1,6 +1,6 @@
 /** The token bucket, compared with a reference that refills millisecond by millisecond. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { getAlgorithm, USAGE_ENTRIES_MAX } from "../../../../../shared/owner/quota/algorithms.ts";
 import { REVOKE_TIMEOUT } from "../../../../../shared/protocol/messages.ts";
@@ -55,7 +55,7 @@ const spent = (cost: number): Spending[] => {
 describe("the token bucket", () => {
   testAgainstOracle(referenceBucket, policies("token-bucket", SHORT));
 
-  it("is exact to the millisecond for the largest limits and bursts, and the longest windows", () => {
+  it("is exact to the millisecond for the largest limits and bursts, and the longest windows", async () => {
     const sizes = fc.constantFrom<[number, number, number]>(
       [868_720, 868_720, 2_592_000_000],
       [1, 868_720, 2_592_000_000],
@@ -71,7 +71,7 @@ describe("the token bucket", () => {
       ),
       { minLength: 1, maxLength: 6 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(sizes, charges, ([limit, burst, length], charges) => {
         const big = {
           ...policy,
@@ -107,9 +107,9 @@ describe("the token bucket", () => {
     );
   });
 
-  it("grants at most its burst plus its refill in any interval", () => {
+  it("grants at most its burst plus its refill in any interval", async () => {
     const wants = fc.array(fc.tuple(fc.integer({ min: 1, max: 9 }), fc.nat({ max: 40 })), { maxLength: 24 });
-    fc.assert(
+    await fc.assert(
       fc.property(policies("token-bucket", SHORT), wants, (policy, steps) => {
         const { limit, grid } = policy;
         const owner = new TestOwner(policy);

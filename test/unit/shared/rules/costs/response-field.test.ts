@@ -1,5 +1,5 @@
 /** Reads a field from a streamed response body, and compares the result with JSON.parse. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { createFieldReader } from "../../../../../shared/rules/costs/response-field.ts";
 import { cases } from "../../../../length.ts";
@@ -57,7 +57,7 @@ it.each(["\n", "\r\n", "\r"])(
   },
 );
 
-it("agrees with JSON.parse wherever the body is split into chunks", () => {
+it("agrees with JSON.parse wherever the body is split into chunks", async () => {
   const names = fc.constantFrom("a", "b", "ü", "c", '"', "\\");
   const { value } = fc.letrec((tie) => ({
     value: fc.oneof(
@@ -83,7 +83,7 @@ it("agrees with JSON.parse wherever the body is split into chunks", () => {
   const isObject = (candidate: unknown): candidate is JsonObject =>
     typeof candidate === "object" && candidate !== null && !Array.isArray(candidate);
   let found = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(
       table,
       path,
@@ -108,8 +108,8 @@ it("agrees with JSON.parse wherever the body is split into chunks", () => {
   expect(found).toBeGreaterThan(10);
 });
 
-it("accepts arbitrary bytes, and buffers only a bounded part of a long value", () => {
-  fc.assert(
+it("accepts arbitrary bytes, and buffers only a bounded part of a long value", async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), fc.boolean(), (bytes, isStream) => {
       const reader = createFieldReader(FIELD, isStream ? "text/event-stream" : null);
       reader.read(bytes);

@@ -1,5 +1,5 @@
 /** Rules keep the ids that they have in version 0.10.0. Owners are named after these ids, so a changed id resets every counter. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { epochMs } from "../../../../../shared/time.ts";
 import { cases } from "../../../../length.ts";
@@ -65,9 +65,9 @@ const anyRule = fc
   )
   .map((fields) => ({ ...LOGIN, ...Object.fromEntries(fields) }));
 
-test.skipIf(PREVIOUS === undefined)("random rules have the same ids as in version 0.10.0", () => {
+test.skipIf(PREVIOUS === undefined)("random rules have the same ids as in version 0.10.0", async () => {
   let accepted = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(anyRule, (rule) => {
       const before = getIds(previous, rule);
       accepted += Number(before !== undefined);

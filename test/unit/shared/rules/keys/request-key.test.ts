@@ -1,6 +1,6 @@
 /** The key and the cost of a request under a rule. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { ParsedRequest } from "../../../../../shared/rules/keys/parsed-request.ts";
 import { formatCustomKey, KeyExtractor } from "../../../../../shared/rules/keys/request-key.ts";
@@ -75,8 +75,8 @@ describe("key uniqueness", () => {
   const headerValues = fc.record({ a: value, b: value, c: value });
   const key = ["header:a", "header:b", "header:c"];
 
-  test("two requests have the same key text and hash if and only if their values are equal", () => {
-    fc.assert(
+  test("two requests have the same key text and hash if and only if their values are equal", async () => {
+    await fc.assert(
       fc.property(headerValues, headerValues, (one, other) => {
         fc.pre(
           Object.values(one).every((each) => each !== "") &&
@@ -132,9 +132,9 @@ describe("key uniqueness", () => {
     }
   });
 
-  test("a custom key never equals a key that is read from a request", () => {
+  test("a custom key never equals a key that is read from a request", async () => {
     const rule = parseTestRule({ key: ["header:a"] });
-    fc.assert(
+    await fc.assert(
       fc.property(value, value, (customKey, read) => {
         fc.pre(read !== "");
         const custom = new ParsedRequest(
@@ -150,7 +150,7 @@ describe("key uniqueness", () => {
     expect(formatCustomKey("ip=203.0.113.9")).toBe("key=ip=203.0.113.9");
   });
 
-  test("supplying the text of a request's key gives that same key", () => {
+  test("supplying the text of a request's key gives that same key", async () => {
     const client = fc.oneof(fc.ipV4(), fc.ipV6(), fc.constantFrom(null, "no address"));
     const keys = [["ip"], ["header:a"], ["ip", "header:a"], ["header:a", "ip", "method"], ["all"]];
     const headerValue = fc.oneof(
@@ -158,7 +158,7 @@ describe("key uniqueness", () => {
       fc.string({ unit: codePoint }),
       fc.constantFrom("a&ip=203.0.113.9", "%00", "ip=::1"),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(
         client,
         headerValue,

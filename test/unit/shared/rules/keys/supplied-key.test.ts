@@ -1,6 +1,6 @@
 /** The keys that callers of the API supply as text. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { KeyExtractor } from "../../../../../shared/rules/keys/request-key.ts";
 import { resolveLookupKey } from "../../../../../shared/rules/keys/supplied-key.ts";
@@ -22,11 +22,11 @@ describe("a key that a caller supplies", () => {
     }
   });
 
-  test("resolves to the client's key if its values are not escaped", () => {
+  test("resolves to the client's key if its values are not escaped", async () => {
     const key = ["header:a", "ip", "header:b"];
     // These characters cannot form a percent escape.
     const headerValue = fc.string({ unit: fc.constantFrom(..."az%&=\t\u001bü€"), minLength: 1 });
-    fc.assert(
+    await fc.assert(
       fc.property(headerValue, headerValue, (a, b) => {
         const resolved = lookUpKey(key, `header:a=${a}&ip=203.0.113.9&header:b=${b}`);
         expect(resolved && hashKey(resolved.text, resolved.key)).toEqual(
@@ -65,10 +65,10 @@ describe("a key that a caller supplies", () => {
     expect(getSuppliedKey({ key }, text)?.text).toMatch(/^key=[^\p{Cc}\p{Cs}]*$/u);
   });
 
-  test("is rejected if it is empty, and never collides with a different one", () => {
+  test("is rejected if it is empty, and never collides with a different one", async () => {
     expect(getSuppliedKey({}, "")).toBeUndefined();
     const text = fc.string({ unit: codePoint, minLength: 1 });
-    fc.assert(
+    await fc.assert(
       fc.property(text, text, (a, b) => {
         fc.pre(a !== b && !/[.:]/.test(a + b));
         expect(getSuppliedKey({}, a)?.text).not.toBe(getSuppliedKey({}, b)?.text);

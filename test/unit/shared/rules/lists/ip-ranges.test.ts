@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { ClientAddress } from "../../../../../shared/request/address.ts";
 import { IpRanges, parseIpRange } from "../../../../../shared/rules/lists/ip-ranges.ts";
@@ -77,8 +77,8 @@ describe("a set of IP ranges", () => {
   });
   const arrays = <T>(arbitrary: fc.Arbitrary<T>) => fc.array(arbitrary, { maxLength: 30 });
 
-  test("contains an IP address if and only if one of its ranges does", () => {
-    fc.assert(
+  test("contains an IP address if and only if one of its ranges does", async () => {
+    await fc.assert(
       fc.property(arrays(v4), arrays(v6), arrays(v4), arrays(v6), (ranges4, ranges6, queries4, queries6) => {
         const texts = [
           ...ranges4

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { ClientAddress } from "../../../../../shared/request/address.ts";
 import { type IpRange, IpRanges, parseIpRange } from "../../../../../shared/rules/lists/ip-ranges.ts";
@@ -13,9 +13,9 @@ const address = fc.oneof(
 );
 const getLength = (text: string): number => (text.includes(":") ? 128 : 32);
 
-it("finds the same bans as a scan of the list", () => {
+it("finds the same bans as a scan of the list", async () => {
   const bans = fc.array(fc.tuple(address, fc.nat(128), fc.nat(9)), { minLength: 40 });
-  fc.assert(
+  await fc.assert(
     fc.property(bans, address, (drawn, ip) => {
       const entries = drawn.flatMap(([start, bits, until]) => {
         const network = parseNetwork(`${start}/${bits % (getLength(start) + 1)}`);

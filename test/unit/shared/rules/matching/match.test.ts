@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { ClientAddress } from "../../../../../shared/request/address.ts";
 import {
@@ -174,9 +174,9 @@ describe("an arbitrary string as a path", () => {
     fc.string({ unit: fc.constantFrom(..."/.;%2fFcC5\\aA é\ud800\udc00*") }),
   );
 
-  test("is matched without an error, and all its variants are normalized", () => {
+  test("is matched without an error, and all its variants are normalized", async () => {
     const match = createPathMatcher(parseMatchRules({ path: "/a/*" }, { path: "/**/f" }));
-    fc.assert(
+    await fc.assert(
       fc.property(anyPath, (path) => {
         match("GET", path);
         const strict = normalizePathStrict(path);
@@ -255,7 +255,7 @@ describe("the rules that match a request", () => {
     expect(one("GET", "/x")).toBe(one("GET", "/y"));
   });
 
-  test("are the same with the path index as with a linear search of all patterns", () => {
+  test("are the same with the path index as with a linear search of all patterns", async () => {
     const segment = fc.constantFrom("a", "b", ":n", ":n", "a:n", "*", "**", "a*", "{/:n}?");
     const pattern = fc.array(segment, { minLength: 1, maxLength: 4 }).map((segments) => {
       let names = 0;
@@ -266,7 +266,7 @@ describe("the rules that match a request", () => {
         maxLength: 5,
       })
       .map((segments) => `/${segments.join("/")}`);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uniqueArray(pattern, { minLength: 1, maxLength: 8 }), path, (patterns, pathname) => {
         const variants = getPathVariants(normalizePathStrict(pathname));
         const expected = patterns.flatMap((text, index) =>

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { normalizePathStrict } from "../../../../../shared/request/path.ts";
 import { compilePathMatcher } from "../../../../../shared/rules/matching/path-matcher.ts";
@@ -58,8 +58,8 @@ const path = fc
   .map((rest) => `/${rest}`);
 
 describe("compared with the platform's URLPattern", () => {
-  test("a pattern matches the same paths, except that it ignores repeated and trailing slashes", () => {
-    fc.assert(
+  test("a pattern matches the same paths, except that it ignores repeated and trailing slashes", async () => {
+    await fc.assert(
       fc.property(pattern, path, (patternText, pathname) => {
         fc.pre(findPatternError(patternText) === undefined && patternText.split("/").length <= SLASHES + 1);
         const matcher = new URLPattern({ pathname: patternText });
@@ -72,8 +72,8 @@ describe("compared with the platform's URLPattern", () => {
     );
   });
 
-  test("a pattern in an exception matches the same paths, except that it ignores a trailing slash", () => {
-    fc.assert(
+  test("a pattern in an exception matches the same paths, except that it ignores a trailing slash", async () => {
+    await fc.assert(
       fc.property(pattern, path, (patternText, pathname) => {
         fc.pre(findPatternError(patternText) === undefined);
         const normalized = normalizePathStrict(pathname);
@@ -96,9 +96,9 @@ describe("compared with the platform's URLPattern", () => {
     );
   });
 
-  test("every pattern that is accepted is also a valid URLPattern", () => {
+  test("every pattern that is accepted is also a valid URLPattern", async () => {
     const character = fc.constantFrom(..."/ab:*{}?+\\()n1".split(""));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.string({ unit: character, maxLength: 10 }), (rest) => {
         const patternText = `/${rest}`;
         if (findPatternError(patternText) === undefined) {
@@ -109,9 +109,9 @@ describe("compared with the platform's URLPattern", () => {
     );
   });
 
-  test("every valid URLPattern without a regular expression is accepted, unless it repeats a group or expands too far", () => {
+  test("every valid URLPattern without a regular expression is accepted, unless it repeats a group or expands too far", async () => {
     const character = fc.constantFrom(..."/ab:*{}?+\\n1".split(""));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.string({ unit: character, maxLength: 10 }), (rest) => {
         const patternText = `/${rest}`;
         fc.pre(isValid(patternText));
@@ -137,9 +137,9 @@ test.each(["/:n", "/*a", "/a*"])("after %s at any offset, /** matches zero or mo
   }
 });
 
-test("a pattern matches the same paths wherever its states fall in the matcher's 32-bit words", () => {
+test("a pattern matches the same paths wherever its states fall in the matcher's 32-bit words", async () => {
   const padding = fc.integer({ min: 15, max: 70 }).map((length) => `/${"p".repeat(length)}`);
-  fc.assert(
+  await fc.assert(
     fc.property(pattern, path, padding, (patternText, pathname, before) => {
       fc.pre(findPatternError(patternText) === undefined);
       for (const narrow of [false, true]) {

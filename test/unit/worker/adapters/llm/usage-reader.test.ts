@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { readTokenUsage } from "../../../../../worker/adapters/llm/read-usage.ts";
 import { type TokenUsage, TokenUsageReader } from "../../../../../worker/adapters/llm/usage-reader.ts";
@@ -40,13 +40,13 @@ describe.each(STREAMS)("a stream in the format $name", ({ events, usage }) => {
     expect(readUsage(events, false)).toEqual(usage);
   });
 
-  it("reports its usage whatever text the model generates", () => {
+  it("reports its usage whatever text the model generates", async () => {
     const property = fc.property(fc.oneof(fc.string({ unit: codePoint }), fc.json()), (text) => {
       const replace = (event: string): string =>
         event.replaceAll(JSON.stringify(TRICKY_TEXT), () => JSON.stringify(text));
       expect(readUsage(events.map(replace))).toEqual(usage);
     });
-    fc.assert(property, { seed: 1 });
+    await fc.assert(property, { seed: 1 });
   });
 
   it("reports its usage if one event has 2 MB", () => {
@@ -120,12 +120,12 @@ it.each([
   expect(readUsage([body])).toBeUndefined();
 });
 
-it("never throws on random bytes", () => {
+it("never throws on random bytes", async () => {
   const piece = fc.constantFrom(...'{}[]":,\\\n', '"usage":', '"message":', "data: ", "1");
   const property = fc.property(fc.array(piece, { maxLength: 60, size: "max" }), (pieces) => {
     expect(readUsage(pieces)).toBeUndefined();
   });
-  fc.assert(property, { seed: 1, numRuns: 1_000 });
+  await fc.assert(property, { seed: 1, numRuns: 1_000 });
 });
 
 describe("readTokenUsage", () => {

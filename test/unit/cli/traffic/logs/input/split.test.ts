@@ -1,5 +1,5 @@
 /** The splitters find the same records however a text is divided into chunks. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { RECORD_CHARS_MAX } from "../../../../../../cli/traffic/logs/bounds.ts";
 import { createSplitter } from "../../../../../../cli/traffic/logs/input/split.ts";
@@ -40,21 +40,24 @@ const LAYOUTS: Readonly<Record<string, (all: readonly object[]) => string>> = {
   "in an array over several lines": (all) => JSON.stringify(all, null, "\t"),
 };
 
-test.each(Object.entries(LAYOUTS))("records %s are found, whatever the chunk boundaries", (_name, layout) => {
-  fc.assert(
-    fc.property(
-      fc.array(record, { minLength: 1, maxLength: 5 }),
-      fc.array(fc.nat(10_000)),
-      (all, offsets) => {
-        const plain = JSON.parse(JSON.stringify(all));
-        expect(parseRecords(cut(layout(all), offsets))).toEqual(plain);
-      },
-    ),
-    { seed: 1, numRuns: 100 },
-  );
-});
+test.each(Object.entries(LAYOUTS))(
+  "records %s are found, whatever the chunk boundaries",
+  async (_name, layout) => {
+    await fc.assert(
+      fc.property(
+        fc.array(record, { minLength: 1, maxLength: 5 }),
+        fc.array(fc.nat(10_000)),
+        (all, offsets) => {
+          const plain = JSON.parse(JSON.stringify(all));
+          expect(parseRecords(cut(layout(all), offsets))).toEqual(plain);
+        },
+      ),
+      { seed: 1, numRuns: 100 },
+    );
+  },
+);
 
-test("arbitrary text is split the same way in one chunk or in many", () => {
+test("arbitrary text is split the same way in one chunk or in many", async () => {
   const fragment = fc.constantFrom(
     "{",
     "}",
@@ -70,7 +73,7 @@ test("arbitrary text is split the same way in one chunk or in many", () => {
     '{"a":1}',
     '{"b":"x"}\n',
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fragment, { maxLength: 60 }), fc.array(fc.nat(100)), (fragments, offsets) => {
       const text = fragments.join("");
       const whole = split([text], (emit) => new JsonSplitter(emit));

@@ -1,6 +1,6 @@
 import { readdirSync } from "node:fs";
 import { tmpdir } from "node:os";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { LogEntry } from "../../../../../../cli/traffic/logs/entry.ts";
 import { EntryPacker } from "../../../../../../cli/traffic/replay/collections/packed.ts";
@@ -36,8 +36,8 @@ const listTempFiles = (): string[] =>
   readdirSync(tmpdir()).filter((name) => name.startsWith(`onecount-replay-${process.pid}-`));
 
 describe("SortedLog", () => {
-  it("yields a stable sort by time, whatever fits in memory, and can be iterated repeatedly", () => {
-    fc.assert(
+  it("yields a stable sort by time, whatever fits in memory, and can be iterated repeatedly", async () => {
+    await fc.assert(
       fc.property(entries, fc.integer({ min: 1, max: 400 }), (all, inMemory) => {
         const log = new SortedLog(inMemory);
         for (const entry of all) {
@@ -56,8 +56,8 @@ describe("SortedLog", () => {
   });
 });
 
-it("EntryPacker restores its entries, including values that do not fit in its in-memory dictionary", () => {
-  fc.assert(
+it("EntryPacker restores its entries, including values that do not fit in its in-memory dictionary", async () => {
+  await fc.assert(
     fc.property(entries, fc.nat(5), (generated, keptMax) => {
       const all = [...generated, ...generated];
       const packer = new EntryPacker(keptMax);

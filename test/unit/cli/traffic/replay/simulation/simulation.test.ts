@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { LogEntry } from "../../../../../../cli/traffic/logs/entry.ts";
 import {
@@ -109,8 +109,8 @@ const requests = fc
   });
 
 describe("the replay's simulation", () => {
-  it("decides each request like an exact counter if each client uses one isolate", () => {
-    fc.assert(
+  it("decides each request like an exact counter if each client uses one isolate", async () => {
+    await fc.assert(
       fc.property(
         requests,
         algorithm,
