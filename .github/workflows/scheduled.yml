@@ -43,4 +43,13 @@ jobs:
         with:
           node-version: 26
           cache: npm
+      - if: matrix.part == 'api-clients'
+        uses: actions/setup-python@v6
+        with:
+          python-version: "3.15"
+      - if: matrix.part == 'api-clients'
+        uses: actions/setup-go@v6
+        with:
+          go-version: "1.27"
+          cache: false
       - run: .ci/before-release ${{ matrix.part }}

@@ -78,9 +78,7 @@ it("the examples depend on the major versions that the tests use", () => {
       if (dependency === "onecount") {
         continue;
       }
-      // The examples use the TypeScript release that this repository installs as `typescript-api`.
-      const installedName = dependency === "typescript" ? "typescript-api" : dependency;
-      const major = /\d+/.exec(String(manifest.devDependencies[installedName]))?.[0];
+      const major = /\d+/.exec(String(manifest.devDependencies[dependency]))?.[0];
       expect([dependency, /\d+/.exec(String(range))?.[0]]).toEqual([dependency, major]);
     }
   }
