@@ -6,9 +6,6 @@ const KEEP_ALIVE_MS = 1_000;
 
 // Node loads its HTTP client on first use, and offers no other way to set its options.
 void new Headers();
-const names = [1, 2].map((version) => Symbol.for(`undici.globalDispatcher.${version}`));
-const Agent = Reflect.get(globalThis, Symbol.for("undici.globalDispatcher.1")).constructor;
-const agent: unknown = new Agent({ keepAliveTimeout: KEEP_ALIVE_MS });
-for (const name of names) {
-  Reflect.set(globalThis, name, agent);
-}
+const DISPATCHER = Symbol.for("undici.globalDispatcher.2");
+const Agent = Reflect.get(globalThis, DISPATCHER).constructor;
+Reflect.set(globalThis, DISPATCHER, new Agent({ keepAliveTimeout: KEEP_ALIVE_MS }));
