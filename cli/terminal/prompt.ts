@@ -1,5 +1,4 @@
 /** Asks the user a question on the terminal. */
-import { once } from "node:events";
 import { createInterface } from "node:readline/promises";
 
 export function canAsk(): boolean {
@@ -10,9 +9,7 @@ export function canAsk(): boolean {
 /** Returns `undefined` if the user presses Ctrl-C or Ctrl-D. */
 export async function ask(question: string): Promise<string | undefined> {
   const terminal = createInterface({ input: process.stdin, output: process.stdout });
-  // On those keys, newer versions of Node reject the question's promise, and older ones leave it pending.
-  const closed = once(terminal, "close").then(() => undefined);
-  const answer = await Promise.race([terminal.question(question).catch(() => undefined), closed]);
+  const answer = await terminal.question(question).catch(() => undefined);
   terminal.close();
   return answer;
 }

@@ -76,7 +76,7 @@ function gunzip(bytes: AsyncIterable<Buffer>): AsyncIterable<Buffer> {
   return pipeline(bytes, createGunzip(), () => {});
 }
 
-/** Without the option, a damaged header would silently end the log at the frame before it. */
+/** Node reads several frames since version 26.10. Without the option, a damaged header would silently end the log. */
 function decompressZstd(bytes: AsyncIterable<Buffer>): AsyncIterable<Buffer> {
   return pipeline(bytes, createZstdDecompress({ rejectGarbageAfterEnd: true }), () => {});
 }
