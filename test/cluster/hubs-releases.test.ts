@@ -122,11 +122,13 @@ describe.skipIf(PREVIOUS === undefined).each([
           const { body } = await fetch(`${workers?.urls[to]}/_onecount/v1/live`, {
             headers: { Authorization: `Bearer ${ADMIN_TOKEN}` },
           });
+          // Node cancels a body that is not locked when it collects the response.
+          const chunks = (body as ReadableStream).pipeThrough(new TextDecoderStream());
           const ip = `203.0.${banned.length}.${from === "old" ? 1 : 2}`;
           await visit(from, ip);
 
           let text = "";
-          for await (const chunk of (body as ReadableStream).pipeThrough(new TextDecoderStream())) {
+          for await (const chunk of chunks) {
             text += chunk;
             if (text.includes(`ip=${ip}`)) {
               break;
