@@ -3,11 +3,11 @@ import { execFileSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { NO_HISTORY, RELEASE_0_10, releasedSource } from "../loadtest/tools/released.ts";
+import { NO_HISTORY, PREVIOUS_RELEASE, releasedSource } from "../loadtest/tools/released.ts";
 import { ENTRIES } from "../scripts/entries.ts";
 
 /** The folder with its source, or `undefined` in a copy of the repository that has no history. */
-export const PREVIOUS: string | undefined = releasedSource(RELEASE_0_10);
+export const PREVIOUS: string | undefined = releasedSource(PREVIOUS_RELEASE);
 if (PREVIOUS === undefined) {
   console.warn(NO_HISTORY);
 }

@@ -9,7 +9,7 @@ import type { History } from "../../cli/probe/history.ts";
 import { fail, parseOptions, runCli } from "../../cli/terminal/run.ts";
 import { parseIntegerOption } from "../../cli/terminal/values.ts";
 import { type Scope, withScope } from "../bench/scope.ts";
-import { RELEASE_0_10, releasedSource } from "../tools/released.ts";
+import { PREVIOUS_RELEASE, releasedSource } from "../tools/released.ts";
 import { findSeaweed, NO_SEAWEED, startBucket } from "./bucket.ts";
 import { buildPlantedBug, PLANTED_BUGS } from "./mutants.ts";
 import { drawPlan, type Plan } from "./plan.ts";
@@ -63,7 +63,8 @@ async function checkProduct(scope: Scope, plans: readonly Plan[], jobs: number):
   const previous = plans.some(({ faults }) => faults[0]?.kind === "upgrade")
     ? await buildWorker(
         scope,
-        releasedSource(RELEASE_0_10) ?? fail(`an upgrade needs commit ${RELEASE_0_10} in the Git history`),
+        releasedSource(PREVIOUS_RELEASE) ??
+          fail(`an upgrade needs commit ${PREVIOUS_RELEASE} in the Git history`),
       )
     : current;
   const histories: History[] = [];

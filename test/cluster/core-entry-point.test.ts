@@ -2,12 +2,12 @@
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { overrideConstants } from "../../loadtest/cluster/bundle.ts";
-import { NO_HISTORY, RELEASE_0_10, releasedSource } from "../../loadtest/tools/released.ts";
+import { NO_HISTORY, PREVIOUS_RELEASE, releasedSource } from "../../loadtest/tools/released.ts";
 import { ENTRIES, ROOT } from "../../scripts/entries.ts";
 import { until } from "./client.ts";
 import { startWorkers, type WorkerSpec } from "./workers.ts";
 
-const released = releasedSource(RELEASE_0_10);
+const released = releasedSource(PREVIOUS_RELEASE);
 if (released === undefined) {
   console.warn(NO_HISTORY);
 }

@@ -3,18 +3,18 @@ import { execFileSync } from "node:child_process";
 import { cpSync, existsSync, mkdtempSync, renameSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { inject } from "vitest";
-import { CACHE, NO_HISTORY, RELEASE_0_10, releasedSource } from "../../loadtest/tools/released.ts";
+import { CACHE, NO_HISTORY, PREVIOUS_RELEASE, releasedSource } from "../../loadtest/tools/released.ts";
 import { ROOT } from "./tools.ts";
 
 /** It is `undefined` without Git history. */
-export const RELEASED_SOURCE = releasedSource(RELEASE_0_10);
+export const RELEASED_SOURCE = releasedSource(PREVIOUS_RELEASE);
 if (RELEASED_SOURCE === undefined) {
   console.warn(NO_HISTORY);
 }
 
 /** Builds the package with its own script, unless an earlier run has. Returns the package's folder. */
 export function buildReleasedPackage(): string {
-  const built = join(CACHE, `${RELEASE_0_10}-package`);
+  const built = join(CACHE, `${PREVIOUS_RELEASE}-package`);
   if (existsSync(built)) {
     return built;
   }
