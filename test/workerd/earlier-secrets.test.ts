@@ -2,7 +2,8 @@
 import { env } from "cloudflare:workers";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import type { Env } from "../../platform/env.ts";
-import { ConfigLoader, type WorkingConfig } from "../../worker/engine/config/config.ts";
+import type { WorkingConfig } from "../../worker/engine/config/config.ts";
+import { ConfigLoader } from "../../worker/engine/config/config-loader.ts";
 import { type DerivedSecrets, deriveSecret } from "../../worker/engine/config/secret.ts";
 import { captureLog } from "./black-box.ts";
 

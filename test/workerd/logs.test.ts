@@ -4,7 +4,7 @@ import { env } from "cloudflare:workers";
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import type { Env } from "../../platform/env.ts";
 import { DEGRADED_RECOVERY } from "../../shared/isolate/outages/degraded-tracker.ts";
-import { ConfigLoader } from "../../worker/engine/config/config.ts";
+import { ConfigLoader } from "../../worker/engine/config/config-loader.ts";
 import { captureLog, type LogLine } from "./black-box.ts";
 import { createRule, freshWorker } from "./fresh-worker.ts";
 

@@ -3,7 +3,7 @@ import { env } from "cloudflare:workers";
 import { describe, expect, it } from "vitest";
 import type { Env } from "../../platform/env.ts";
 import { Tokens } from "../../plugins/api/auth/tokens.ts";
-import { ConfigLoader } from "../../worker/engine/config/config.ts";
+import { ConfigLoader } from "../../worker/engine/config/config-loader.ts";
 import { captureLog } from "./black-box.ts";
 
 const TOKEN = "0123456789abcdef";
