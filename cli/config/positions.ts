@@ -20,10 +20,7 @@ export class PositionMap implements PositionLookup {
 
   /** Keeps the first position of a path, because a table may be mentioned again later in the file. */
   add(path: ProblemPath, position: Position): void {
-    const key = JSON.stringify(path);
-    if (!this.#positions.has(key)) {
-      this.#positions.set(key, position);
-    }
+    this.#positions.getOrInsert(JSON.stringify(path), position);
   }
 
   find(path: ProblemPath): Position | undefined {

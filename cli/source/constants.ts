@@ -202,13 +202,11 @@ export class ConstantReader extends Resolver {
   }
 
   #isModified({ module, node }: NodePath): boolean {
-    let modified = this.#modifiedDeclarations.get(module);
-    if (modified === undefined) {
+    const modified = this.#modifiedDeclarations.getOrInsertComputed(module, () => {
       const nodes = this.graph.get(module).listNodes();
       const targets = nodes.flatMap((path) => getModifiedExpression(path) ?? []);
-      modified = new Set(targets.map((target) => findDeclaration(getRootObject(target))?.node));
-      this.#modifiedDeclarations.set(module, modified);
-    }
+      return new Set(targets.map((target) => findDeclaration(getRootObject(target))?.node));
+    });
     return modified.has(node);
   }
 }

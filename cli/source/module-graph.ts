@@ -48,9 +48,7 @@ export class ModuleGraph {
 
   get(file: string): SourceModule {
     const path = resolve(file);
-    const module = this.#modules.get(path) ?? new SourceModule(path);
-    this.#modules.set(path, module);
-    return module;
+    return this.#modules.getOrInsertComputed(path, () => new SourceModule(path));
   }
 
   /**

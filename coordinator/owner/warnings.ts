@@ -111,7 +111,7 @@ async function send(warning: QuotaWarning, env: Env, now: EpochMs): Promise<void
   const { id } = warning;
   const body = JSON.stringify(warning);
   const seconds = `${Math.floor(now / 1000)}`;
-  const secret = Uint8Array.from(atob(WARN_SECRET.replace(/^whsec_/, "")), (char) => char.charCodeAt(0));
+  const secret = Uint8Array.fromBase64(WARN_SECRET.replace(/^whsec_/, ""));
   const key = await crypto.subtle.importKey("raw", secret, { name: "HMAC", hash: "SHA-256" }, false, [
     "sign",
   ]);
@@ -132,7 +132,7 @@ async function send(warning: QuotaWarning, env: Env, now: EpochMs): Promise<void
       "Content-Type": "application/json",
       "webhook-id": id,
       "webhook-timestamp": seconds,
-      "webhook-signature": `v1,${btoa(String.fromCharCode(...new Uint8Array(signature)))}`,
+      "webhook-signature": `v1,${new Uint8Array(signature).toBase64()}`,
     },
   });
   await response.body?.cancel();

@@ -191,8 +191,7 @@ class TypeComparison {
   }
 
   #compareObjects(before: ts.Type, now: ts.Type, use: Use, path: string): Breaks {
-    const results = this.#results[use].get(before) ?? new Map<ts.Type, Breaks>();
-    this.#results[use].set(before, results);
+    const results = this.#results[use].getOrInsertComputed(before, () => new Map());
     const known = results.get(now);
     if (known !== undefined) {
       return known;

@@ -193,7 +193,7 @@ class SectionWriter {
         this.#describedIn.set(identify(field), link);
         rows.push([formatName(field), field.type, linkTerms(field.description)]);
       } else {
-        repeated.set(earlier, [...(repeated.get(earlier) ?? []), formatName(field)]);
+        repeated.getOrInsert(earlier, []).push(formatName(field));
       }
     }
 

@@ -24,10 +24,7 @@ export class HubLoad {
     if (!isHub(to) || method === "frame-out") {
       return;
     }
-    if (!this.#times.has(to)) {
-      this.#times.set(to, []);
-    }
-    this.#times.get(to)?.push(now);
+    this.#times.getOrInsert(to, []).push(now);
   }
 
   clear(): void {

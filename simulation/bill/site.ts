@@ -80,8 +80,7 @@ export async function measureWaits(limiter: Limiter, site: Site, seed: number): 
     const arrivedAt = start + request.at;
     await clock.runUntil(arrivedAt);
     const isFirstOfClient = !homes.has(request.client);
-    const pop = homes.get(request.client) ?? drawPop();
-    homes.set(request.client, pop);
+    const pop = homes.getOrInsertComputed(request.client, () => drawPop());
     const name = `${pop.colo} ${request.isolate}`;
     const isFirstOfIsolate = !isolates.has(name);
     const isolate = isolates.get(name) ?? startIsolate(name, pop);

@@ -119,8 +119,10 @@ export const fromLog =
       const copy = Math.floor(index / entries.length);
       const at = entry.at - start + (entry.wholeSecond ? random() * SECOND : 0);
       const name = `${copy} ${Math.floor(at / foldMs)} ${entry.client}`;
-      const known = clients.get(name) ?? { client: clients.size, home: drawBelow(random, isolates) };
-      clients.set(name, known);
+      const known = clients.getOrInsertComputed(name, () => ({
+        client: clients.size,
+        home: drawBelow(random, isolates),
+      }));
       return {
         at: (at + (copy * foldMs) / copies) % foldMs,
         client: known.client,

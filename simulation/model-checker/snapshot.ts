@@ -322,12 +322,7 @@ export class Snapshotter {
       BITS[0] = value;
       this.#mix(WORDS[1] as number, WORDS[0] as number);
     } else if (typeof value === "string") {
-      let number = this.#texts.get(value);
-      if (number === undefined) {
-        number = this.#texts.size;
-        this.#texts.set(value, number);
-      }
-      this.#mix(-1, number);
+      this.#mix(-1, this.#texts.getOrInsert(value, this.#texts.size));
     } else if (value === undefined || value === null) {
       this.#mix(-2, value === null ? 1 : 0);
     } else if (typeof value === "boolean") {

@@ -55,8 +55,7 @@ export function getPeaks(requests: readonly Labelled[], window: number): Readonl
   const recent = new Map<string, number[]>();
   const highest = new Map<string, number>();
   for (const { at, client } of requests.toSorted((a, b) => a.at - b.at)) {
-    const times = recent.get(client) ?? [];
-    recent.set(client, times);
+    const times = recent.getOrInsert(client, []);
     times.push(at);
     while ((times[0] as number) <= at - window) {
       times.shift();

@@ -66,8 +66,7 @@ export function readRealLog(path: string, labelFile = "labels.txt"): LabelledLog
       if (request === undefined) {
         return [];
       }
-      const first = firstLines.get(request.client) ?? at + 1;
-      firstLines.set(request.client, first);
+      const first = firstLines.getOrInsert(request.client, at + 1);
       return { ...request, text, label: labels.get(first) ?? "unclear", description: `line ${first}` };
     });
   return { name: head.split(" ", 1).join(), lines: lines.sort((a, b) => a.at - b.at) };

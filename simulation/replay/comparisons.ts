@@ -81,8 +81,7 @@ export function evaluatePerPopCounters(
 ): DesignResult {
   const counters = new Map<number, ExactCounter>();
   const accuracy = measureDesign(requests, rules, ({ planned, sentAt, charges }) => {
-    const counter = counters.get(planned.pop) ?? new ExactCounter();
-    counters.set(planned.pop, counter);
+    const counter = counters.getOrInsertComputed(planned.pop, () => new ExactCounter());
     return counter.admits(sentAt, filterEnforced(charges));
   });
   return {

@@ -66,12 +66,10 @@ function createPopChooser(options: ScheduleOptions): (client: string) => number 
   const all = Array.from({ length: options.pops }, (_, index) => index);
   const known = new Map<string, { readonly pops: readonly number[]; readonly random: Random }>();
   return (client) => {
-    let chosen = known.get(client);
-    if (chosen === undefined) {
+    const chosen = known.getOrInsertComputed(client, () => {
       const random = seededRandom(seedFor(options.seed, client));
-      chosen = { pops: shuffled(all, random).slice(0, options.spread), random };
-      known.set(client, chosen);
-    }
+      return { pops: shuffled(all, random).slice(0, options.spread), random };
+    });
     return chosen.pops[drawBelow(chosen.random, chosen.pops.length)] ?? 0;
   };
 }

@@ -53,8 +53,7 @@ export class LeaseTransport {
       this.#call(name, [getLeaseRequestAt(call, now)], ([outcome]) => deliver(outcome ?? { kind: "failed" }));
       return;
     }
-    const route = this.#routes.get(name) ?? new LeaseBatcher();
-    this.#routes.set(name, route);
+    const route = this.#routes.getOrInsertComputed(name, () => new LeaseBatcher());
     const parcel = { call, deliver };
     // As with a promise, the call is sent after the current task.
     world.scheduler.after(between(now, route.enqueue(parcel, now)), () => {

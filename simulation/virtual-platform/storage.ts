@@ -202,8 +202,6 @@ export class MeteredStorage {
       }
     }
     const { sqlite, statements } = this.#database;
-    const statement = statements.get(query) ?? sqlite.prepare(query);
-    statements.set(query, statement);
-    return statement;
+    return statements.getOrInsertComputed(query, () => sqlite.prepare(query));
   }
 }

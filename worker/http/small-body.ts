@@ -165,10 +165,7 @@ export class ResponseBodyCapture {
   readonly observers: BodyObserver[] = [];
   /** Set when the body has ended: false if it was cut short. */
   isComplete: boolean | undefined;
-  #resolve: (bytes: Uint8Array<ArrayBuffer> | undefined) => void = () => {};
-  readonly #bytes: BodyBytes = new Promise((resolve) => {
-    this.#resolve = resolve;
-  });
+  readonly #bytes = Promise.withResolvers<Awaited<BodyBytes>>();
   /** True if the callback has requested the body or may still do so. Otherwise nothing is buffered. */
   isWanted = false;
   /** True if the callback has requested the whole body. */
@@ -177,7 +174,7 @@ export class ResponseBodyCapture {
     createSmallBody(() => {
       this.isWanted = true;
       this.wasRequested = true;
-      return this.#bytes;
+      return this.#bytes.promise;
     }),
     { [CAPTURE]: this },
   );
@@ -194,7 +191,7 @@ export class ResponseBodyCapture {
   /** @param isComplete false if the body was cut short */
   end(isComplete: boolean): void {
     this.isComplete = isComplete;
-    this.#resolve(isComplete ? this.buffer.contents : undefined);
+    this.#bytes.resolve(isComplete ? this.buffer.contents : undefined);
     for (const observer of this.observers) {
       observer.end(isComplete);
     }

@@ -30,18 +30,17 @@ export class MessageOrder {
   /** Settles like `decision`, once all earlier messages are decided or have expired. */
   add<T>(message: PendingMessage, decision: Promise<T>): Promise<T> {
     const previous = this.#queue.at(-1);
-    const released = new Promise<void>((release) => {
-      const entry: QueuedMessage = { message, release, isDecided: false, isReleased: false };
-      this.#queue.push(entry);
-      const finish = (): void => {
-        entry.isDecided = true;
-        this.#releaseReady();
-        if (this.#queue.length <= TIMERS_MAX || previous?.isDecided === false) {
-          void this.#watchExpiry(entry, released);
-        }
-      };
-      decision.then(finish, finish);
-    });
+    const { promise: released, resolve: release } = Promise.withResolvers<void>();
+    const entry: QueuedMessage = { message, release, isDecided: false, isReleased: false };
+    this.#queue.push(entry);
+    const finish = (): void => {
+      entry.isDecided = true;
+      this.#releaseReady();
+      if (this.#queue.length <= TIMERS_MAX || previous?.isDecided === false) {
+        void this.#watchExpiry(entry, released);
+      }
+    };
+    decision.then(finish, finish);
     return released.then(() => decision);
   }
 

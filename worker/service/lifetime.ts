@@ -3,10 +3,7 @@ import { getNativeWorkers } from "../../platform/workers.ts";
 
 /** Keeps the runtime from cancelling the current invocation, until the returned function is called. */
 export function keepAlive(ctx?: Partial<ExecutionContext>): () => void {
-  let release = (): void => {};
-  const released = new Promise<void>((resolve) => {
-    release = resolve;
-  });
+  const { promise: released, resolve: release } = Promise.withResolvers<void>();
   try {
     (ctx ?? getNativeWorkers())?.waitUntil?.(released);
   } catch {

@@ -94,10 +94,8 @@ class Poller {
   readonly #next: Send;
   readonly #signal: AbortSignal | undefined;
   #isStopped = false;
-  #end = (): void => {};
-  readonly #ended = new Promise<void>((resolve) => {
-    this.#end = () => resolve();
-  });
+  readonly #ended = Promise.withResolvers<void>();
+  readonly #end = (): void => this.#ended.resolve();
 
   constructor(next: Send, signal: AbortSignal | undefined) {
     this.#next = next;
@@ -128,7 +126,7 @@ class Poller {
 
   #poll(holdMs: number): Promise<MiddlewareVerdict | MethodResult | Pending> {
     const next = this.#next;
-    return awaitReply(() => next("poll", holdMs, () => this.#ended), holdMs);
+    return awaitReply(() => next("poll", holdMs, () => this.#ended.promise), holdMs);
   }
 
   async #pollProxy(): Promise<MiddlewareVerdict | MethodResult | Pending> {

@@ -51,7 +51,7 @@ export function buildSnippets(source: ConfigFile, additions: readonly Addition[]
   const groups = new Map<string, Addition[]>();
   for (const addition of distinct.map((addition) => nestInExistingVars(source.config, addition))) {
     const key = JSON.stringify(addition.into);
-    groups.set(key, [...(groups.get(key) ?? []), addition]);
+    groups.getOrInsert(key, []).push(addition);
   }
   return [...groups.values()].flatMap((group) => buildJsonSnippet(source.config, group));
 }

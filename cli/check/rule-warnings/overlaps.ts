@@ -99,8 +99,7 @@ const listCovers = (wide: readonly unknown[] | undefined, narrow: readonly unkno
 const setCache = new WeakMap<readonly unknown[], ReadonlySet<unknown>>();
 
 function isSubset(items: readonly unknown[], list: readonly unknown[]): boolean {
-  const set = setCache.get(list) ?? new Set(list);
-  setCache.set(list, set);
+  const set = setCache.getOrInsertComputed(list, () => new Set(list));
   return items.every((item) => set.has(item));
 }
 

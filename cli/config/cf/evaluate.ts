@@ -106,8 +106,7 @@ export function evaluateCfConfig(
     contexts,
     helpers: HELPERS,
   });
-  const output = outputs.get(input) ?? runProgram(file, input);
-  outputs.set(input, output);
+  const output = outputs.getOrInsertComputed(input, () => runProgram(file, input));
   const { results, error } = JSON.parse(output) as { results?: CfSettings[]; error?: string };
   return results ?? fail(`cannot evaluate ${file}: ${escapeUnsafe(String(error))}`);
 }

@@ -25,8 +25,7 @@ export class LineTally {
   recordSkipped(problem: string, line: string, lineNumber: number): void {
     this.leftOut++;
     const key = this.#reasons.has(problem) || this.#reasons.size < REASONS_MAX ? problem : "other reasons";
-    const reason = this.#reasons.get(key) ?? { problem: key, count: 0, shown: [] };
-    this.#reasons.set(key, reason);
+    const reason = this.#reasons.getOrInsertComputed(key, () => ({ problem: key, count: 0, shown: [] }));
     reason.count++;
     if (reason.shown.length < EXAMPLES_PER_REASON) {
       reason.shown.push({ lineNumber, text: escapeLine(line) });

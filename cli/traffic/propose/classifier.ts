@@ -49,8 +49,7 @@ export class Population {
     this.size += weight;
     const describe = (): LegitimateClient => ({ name, requests, behavior: describeBehavior(client) });
     for (const group of client.groups) {
-      const distributions = this.#groups.get(group) ?? createDistributions();
-      this.#groups.set(group, distributions);
+      const distributions = this.#groups.getOrInsertComputed(group, () => createDistributions());
       const peaks = client.getPeaks(group);
       for (const window of WINDOW_NAMES) {
         distributions[window].add(peaks[window], weight, describe);
@@ -205,8 +204,11 @@ export class ClientClassifier {
       return;
     }
     const key = `${crawler.name.toLowerCase()} ${crawler.proof === "verified" ? crawler.network : ""}`;
-    const stats = this.crawlers.get(key) ?? { crawler, requests: 0, addresses: new Population() };
-    this.crawlers.set(key, stats);
+    const stats = this.crawlers.getOrInsertComputed(key, () => ({
+      crawler,
+      requests: 0,
+      addresses: new Population(),
+    }));
     stats.requests += client.weight * requests;
     stats.addresses.add(client);
   }

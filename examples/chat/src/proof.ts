@@ -1,7 +1,6 @@
 /** Authentication: proves that a request comes from the user that it names. */
 
-const toHex = (bytes: ArrayBuffer): string =>
-  Array.from(new Uint8Array(bytes), (byte) => byte.toString(16).padStart(2, "0")).join("");
+const toHex = (bytes: ArrayBuffer): string => new Uint8Array(bytes).toHex();
 const encode = (text: string): Uint8Array => new TextEncoder().encode(text);
 
 /** Derives the key that a browser stores instead of the password. The derivation is slow on purpose, to hinder brute-force attacks. */

@@ -22,11 +22,8 @@ export interface AccountRoutes {
   readonly Variables: { account: Account };
 }
 
-const toHex = (bytes: Uint8Array): string =>
-  Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
-
 const hashKey = async (key: string): Promise<string> =>
-  toHex(new Uint8Array(await crypto.subtle.digest("SHA-256", new TextEncoder().encode(key))));
+  new Uint8Array(await crypto.subtle.digest("SHA-256", new TextEncoder().encode(key))).toHex();
 
 export const findAccount = (db: D1Database, id: string): Promise<Account | null> =>
   db.prepare("SELECT * FROM accounts WHERE id = ?").bind(id).first<Account>();
@@ -50,7 +47,7 @@ export async function saveAccount(db: D1Database, { id, plan, anchor }: Account)
 /** Returns the new key, which cannot be read again, and the id with which you revoke it. */
 export async function createKey(db: D1Database, accountId: string): Promise<{ id: string; key: string }> {
   const id = crypto.randomUUID();
-  const key = `key_${toHex(crypto.getRandomValues(new Uint8Array(24)))}`;
+  const key = `key_${crypto.getRandomValues(new Uint8Array(24)).toHex()}`;
   await db
     .prepare("INSERT INTO api_keys VALUES (?, ?, ?)")
     .bind(await hashKey(key), id, accountId)

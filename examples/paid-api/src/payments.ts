@@ -54,10 +54,9 @@ async function hasValidSignature(header: string, body: string, secret: string): 
   const algorithm = { name: "HMAC", hash: "SHA-256" };
   const key = await crypto.subtle.importKey("raw", encoder.encode(secret), algorithm, false, ["sign"]);
   const expected = await crypto.subtle.sign("HMAC", key, encoder.encode(`${time}.${body}`));
-  return Array.from(header.matchAll(/\bv1=([0-9a-f]{64})\b/g)).some(([, hex = ""]) => {
-    const signature = Uint8Array.from(hex.match(/../g) ?? [], (digits) => Number.parseInt(digits, 16));
-    return crypto.subtle.timingSafeEqual(signature, expected);
-  });
+  return Array.from(header.matchAll(/\bv1=([0-9a-f]{64})\b/g)).some(([, hex = ""]) =>
+    crypto.subtle.timingSafeEqual(Uint8Array.fromHex(hex), expected),
+  );
 }
 
 export const payments = new Hono<{ Bindings: Env }>();

@@ -8,9 +8,8 @@ export function check<T>(value: T, sets: Readonly<Record<string, (value: T) => u
   let all = true;
   for (const [name, test] of Object.entries(sets)) {
     const passed = Boolean(test(value));
-    const tally = checks.get(name) ?? { passes: 0, fails: 0 };
+    const tally = checks.getOrInsert(name, { passes: 0, fails: 0 });
     tally[passed ? "passes" : "fails"] += 1;
-    checks.set(name, tally);
     registry.add("checks", passed);
     all &&= passed;
   }

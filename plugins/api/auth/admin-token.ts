@@ -1,5 +1,4 @@
 /** Compares the bearer token of a request with the tokens of the HTTP API. */
-import { hex32 } from "../../../shared/keys/hash.ts";
 
 /**
  * Returns the token in the form that is compared. An empty or blank token counts as unset. A variable may
@@ -47,4 +46,4 @@ export async function verifyToken(
 const sha256 = (text: string): Promise<ArrayBuffer> =>
   crypto.subtle.digest("SHA-256", new TextEncoder().encode(text));
 
-const toTokenId = (hash: ArrayBuffer): string => hex32(new DataView(hash).getUint32(0));
+const toTokenId = (hash: ArrayBuffer): string => new Uint8Array(hash, 0, 4).toHex();

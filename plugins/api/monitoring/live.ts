@@ -84,10 +84,7 @@ class LiveStream {
   readonly #sockets = new Set<WebSocket>();
   /** The errors of hubs that refused the connection because they lack a plug-in. */
   readonly #missingPlugins = new Map<Region, string>();
-  #onEnd = (): void => undefined;
-  readonly #ended = new Promise<void>((resolve) => {
-    this.#onEnd = resolve;
-  });
+  readonly #ended = Promise.withResolvers<void>();
   #controller: ReadableStreamDefaultController<Uint8Array> | undefined;
   #calls = 0;
   #lastSentAt = 0;
@@ -262,7 +259,7 @@ class LiveStream {
 
   /** Returns early if the stream ends, because the platform cancels background work soon after that. */
   #sleep(ms: number): Promise<void> {
-    return withTimeout(this.#ended, ms);
+    return withTimeout(this.#ended.promise, ms);
   }
 
   async #fetchClient(selected: ClientSelector): Promise<LiveClient> {
@@ -321,7 +318,7 @@ class LiveStream {
   #end(): void {
     const controller = this.#controller;
     this.#controller = undefined;
-    this.#onEnd();
+    this.#ended.resolve();
     for (const socket of this.#sockets) {
       socket.close(1000, "the stream has ended");
     }

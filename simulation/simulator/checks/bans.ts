@@ -123,8 +123,7 @@ export class BansEnforced extends Checker {
     { epoch, version, barredMs = durationMs(0) }: LimitStatus,
     isGranted = false,
   ): void {
-    const all = this.#received.get(isolate) ?? new Map<ClientHistory, ReceivedStatus>();
-    this.#received.set(isolate, all);
+    const all = this.#received.getOrInsertComputed(isolate, () => new Map());
     const generation = this.truth.countEvictions(isolate, history);
     const last = all.get(history);
     const known = last?.generation === generation ? last : undefined;

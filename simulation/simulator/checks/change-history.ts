@@ -32,7 +32,7 @@ export class ChangeHistory {
   }
 
   recordDelivery(isolate: Isolate, change: RuleChange, at: number): void {
-    this.#received.set(isolate, [...(this.#received.get(isolate) ?? []), { change, at }]);
+    this.#received.getOrInsert(isolate, []).push({ change, at });
   }
 
   /** Returns the newest change that an isolate had received by then. */

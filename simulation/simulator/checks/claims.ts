@@ -71,8 +71,7 @@ export class ClaimsCovered extends Checker {
     if (claims === undefined) {
       return;
     }
-    const times = this.#receivedAt.get(hub) ?? [];
-    this.#receivedAt.set(hub, times);
+    const times = this.#receivedAt.getOrInsert(hub, []);
     times.push(from);
 
     for (const item of announcements) {

@@ -207,8 +207,7 @@ class IsolateCounter {
     if (!this.#seen.has(isolate) && this.#countsTwice(isolate)) {
       this.size += 1;
     }
-    const isolates = this.#seen.get(isolate) ?? new Set();
-    this.#seen.set(isolate, isolates);
+    const isolates = this.#seen.getOrInsertComputed(isolate, () => new Set());
     if (!isolates.has(generation)) {
       this.size += 1;
     }

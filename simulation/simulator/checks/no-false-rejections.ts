@@ -59,8 +59,7 @@ export class NoFalseRejections extends Checker {
     }
 
     const { now } = this.truth.world.scheduler;
-    const leases = this.#leases.get(history) ?? [];
-    this.#leases.set(history, leases);
+    const leases = this.#leases.getOrInsert(history, []);
     const last = leases.findLast((lease) => lease.source === source);
     if (last !== undefined) {
       last.until = Math.min(last.until, now);

@@ -151,9 +151,7 @@ export class GrantsWithinLimit extends Checker {
   }
 
   #of(account: Account): Map<string, number> {
-    const known = this.#credit.get(account) ?? new Map<string, number>();
-    this.#credit.set(account, known);
-    return known;
+    return this.#credit.getOrInsertComputed(account, () => new Map());
   }
 }
 

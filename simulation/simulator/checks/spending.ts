@@ -42,8 +42,7 @@ export class SpendingWithinLease extends Checker {
       return;
     }
     if (leaseRequest.seq === 1) {
-      const sources = this.#sources.get(isolate) ?? new Map<string, readonly string[]>();
-      this.#sources.set(isolate, sources);
+      const sources = this.#sources.getOrInsertComputed(isolate, () => new Map());
       sources.set(getAccountName(leaseRequest), [
         ...(sources.get(getAccountName(leaseRequest)) ?? []),
         leaseRequest.source,

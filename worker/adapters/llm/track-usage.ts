@@ -33,10 +33,8 @@ export async function trackTokenUsage(response: Response): Promise<TrackedRespon
   if (response.body === null) {
     return { response, usage: Promise.resolve(unreported) };
   }
-  const observers: BodyObserver[] = [];
-  const usage = new Promise<TokenUsage | undefined>((resolve) =>
-    observers.push(createUsageObserver((reported) => resolve(reported ?? unreported))),
-  );
+  const { promise: usage, resolve } = Promise.withResolvers<TokenUsage | undefined>();
+  const observers: BodyObserver[] = [createUsageObserver((reported) => resolve(reported ?? unreported))];
   const ignore = (): void => {};
   const events = { onEnd: ignore, onClientUnknown: ignore, onUnreadable: ignore };
   const { signal } = new AbortController();

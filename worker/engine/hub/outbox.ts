@@ -271,9 +271,8 @@ export class Outbox {
   }
 
   #waitForPoll(session: FlushSession, isIdle: boolean): Promise<void> {
-    const woken = new Promise<void>((resolve) => {
-      session.wake = isIdle ? resolve : undefined;
-    });
+    const { promise: woken, resolve } = Promise.withResolvers<void>();
+    session.wake = isIdle ? resolve : undefined;
     const pollAt = Math.min(isIdle ? session.pollsBy : this.#pollAt, session.endsAt);
     // The interval limits the wait if the clock is set back.
     return withTimeout(woken, Math.min(isIdle ? IDLE_POLL_INTERVAL : POLL_INTERVAL, pollAt - Date.now()));

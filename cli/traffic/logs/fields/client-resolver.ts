@@ -122,8 +122,7 @@ export class ClientResolver {
     const { forwarded = "", ...rest } = entry;
     const client = copyString(this.#resolveClient(entry));
     if (this.#resolved <= PROXY_SAMPLE_SIZE) {
-      const stats = this.#clientStats.get(client) ?? { requests: 0, named: new Set() };
-      this.#clientStats.set(client, stats);
+      const stats = this.#clientStats.getOrInsertComputed(client, () => ({ requests: 0, named: new Set() }));
       stats.requests += 1;
       if (stats.named.size < FORWARDED_CLIENTS_MIN) {
         stats.named.add(forwarded.split(",", 1).join());

@@ -56,8 +56,9 @@ export class Bans extends LimitChecker {
   /** A message speaks for the requests and calls that its isolate had at about that time, and for no older ones. */
   #addMessage(ledger: Ledger, statements: readonly Statement[], changeId: number | undefined): void {
     const lifters = statements.map((statement) => this.#mayLift(ledger, statement));
-    const isNewChange = changeId !== undefined && !getList(this.#knownChanges, ledger).includes(changeId);
-    getList(this.#events, ledger).push({
+    const isNewChange =
+      changeId !== undefined && !this.#knownChanges.getOrInsert(ledger, []).includes(changeId);
+    this.#events.getOrInsert(ledger, []).push({
       at: this.history.now,
       mayLift: (ban) => (isNewChange && ban.penalty !== undefined) || lifters.some((mayLift) => mayLift(ban)),
     });
@@ -101,7 +102,7 @@ export class Bans extends LimitChecker {
     const isAdjusted =
       action.kind === "adjust" && action.type !== "refund" && "result" in reply && !reply.result.duplicate;
     if (isManual || isAdjusted || action.kind === "override") {
-      getList(this.#events, ledger).push({
+      this.#events.getOrInsert(ledger, []).push({
         at: history.now,
         mayLift: ({ penalty }) => isManual || penalty !== undefined,
       });
@@ -119,7 +120,7 @@ export class Bans extends LimitChecker {
       return;
     }
     const until = action.until - clock.aheadMs;
-    getList(this.#bans, ledger).push({
+    this.#bans.getOrInsert(ledger, []).push({
       statedAfter: at + 1e-3,
       from: this.history.now,
       until,
@@ -139,7 +140,7 @@ export class Bans extends LimitChecker {
       this.#addMessage(sent.ledger, listRecentRequests(sent), undefined);
     }
     if (changeId !== undefined) {
-      getList(this.#knownChanges, sent.ledger).push(changeId);
+      this.#knownChanges.getOrInsert(sent.ledger, []).push(changeId);
     }
     if (barredMs === undefined || penalty === undefined || retryMs.length === 0) {
       return;
@@ -156,7 +157,7 @@ export class Bans extends LimitChecker {
       penalty,
       limitInForce,
     };
-    getList(this.#bans, sent.ledger).push(ban);
+    this.#bans.getOrInsert(sent.ledger, []).push(ban);
   }
 
   /** True if a penalty may have been lifted since a time. */
@@ -166,7 +167,9 @@ export class Bans extends LimitChecker {
   }
 
   #mayBeLifted(ledger: Ledger, ban: Ban): boolean {
-    return getList(this.#events, ledger).some(({ at, mayLift }) => at >= ban.statedAfter && mayLift(ban));
+    return this.#events
+      .getOrInsert(ledger, [])
+      .some(({ at, mayLift }) => at >= ban.statedAfter && mayLift(ban));
   }
 
   override onDecision(request: Request): void {
@@ -176,7 +179,7 @@ export class Bans extends LimitChecker {
       return;
     }
     const ledger = history.getLedger(request.client);
-    for (const ban of getList(this.#bans, ledger)) {
+    for (const ban of this.#bans.getOrInsert(ledger, [])) {
       if (ban.until <= history.now || ban.until - history.getDrift(ledger, ban.statedAfter) <= history.now) {
         continue;
       }
@@ -205,9 +208,3 @@ export const listRecentRequests = ({ isolate, ledger, at }: SentRequest): readon
     (entry) => entry.isolate === isolate && entry.from <= at && entry.until >= since,
   );
 };
-
-export function getList<Item>(lists: Map<Ledger, Item[]>, ledger: Ledger): Item[] {
-  const list = lists.get(ledger) ?? [];
-  lists.set(ledger, list);
-  return list;
-}

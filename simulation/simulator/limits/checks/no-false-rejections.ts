@@ -10,7 +10,6 @@ import type { ExecutedCommand, Owner } from "../../owner.ts";
 import type { Request } from "../../request.ts";
 import { listWaiting } from "../history.ts";
 import type { Entry, Ledger } from "../ledger.ts";
-import { getList } from "./bans.ts";
 import { describeEntry, LimitChecker } from "./checker.ts";
 import { wasFull } from "./count.ts";
 
@@ -29,7 +28,7 @@ export class NoFalseRejections extends LimitChecker {
     if (ledger === undefined || "error" in reply) {
       return;
     }
-    const bans = getList(this.#bans, ledger);
+    const bans = this.#bans.getOrInsert(ledger, []);
     // A top-up lifts a penalty.
     if (action.kind === "adjust" && ledger.topUps.at(-1)?.from === at) {
       for (const ban of bans) {
@@ -57,7 +56,7 @@ export class NoFalseRejections extends LimitChecker {
       return;
     }
     const { now } = this.history;
-    getList(this.#bans, ledger).push({
+    this.#bans.getOrInsert(ledger, []).push({
       from: now,
       until: now + (reply.barredMs ?? 0),
       penalty: reply.penalty,
@@ -73,7 +72,7 @@ export class NoFalseRejections extends LimitChecker {
       }
       const { ledger } = sent;
       const waiting = listWaiting(sent);
-      for (const ban of getList(this.#bans, ledger)) {
+      for (const ban of this.#bans.getOrInsert(ledger, [])) {
         if (ban.until <= history.now || !waiting.every((entry) => this.#mustLift(ledger, entry, ban))) {
           continue;
         }
@@ -138,7 +137,11 @@ export class NoFalseRejections extends LimitChecker {
     if (how === "blocked" && history.network.getLastDisconnectedAt(isolate) > since) {
       return;
     }
-    if (getList(this.#bans, ledger).some((ban) => ban.until > since && !this.#mustLift(ledger, entry, ban))) {
+    if (
+      this.#bans
+        .getOrInsert(ledger, [])
+        .some((ban) => ban.until > since && !this.#mustLift(ledger, entry, ban))
+    ) {
       return;
     }
     const limits = history.oracle.getLimits(ledger, entry, history.getSpan(ledger, isolate, since));

@@ -39,9 +39,7 @@ export class Wallet {
   }
 
   #getUsage(period: number): PeriodUsage {
-    const usage = this.#periods.get(period) ?? { own: 0, paid: [], limit: 0, final: 0 };
-    this.#periods.set(period, usage);
-    return usage;
+    return this.#periods.getOrInsertComputed(period, () => ({ own: 0, paid: [], limit: 0, final: 0 }));
   }
 
   /** False if nothing is left of any purchase. A reservation then counts in the period of its settlement. */
