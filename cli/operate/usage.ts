@@ -31,22 +31,22 @@ const reportSchema = v.object({
   to: v.string(),
   differs: v.nullable(v.array(v.string())),
   pending: v.optional(v.number()),
-  usage: v.array(v.object({ key: v.string(), from: v.string(), admitted: v.number(), denied: v.number() })),
+  usage: v.array(v.object({ key: v.string(), from: v.string(), allowed: v.number(), rejected: v.number() })),
 });
 type Report = v.InferOutput<typeof reportSchema>;
 
 function formatReport({ from, to, differs, pending, usage }: Report): readonly string[] {
-  const sum = (field: "admitted" | "denied"): string =>
+  const sum = (field: "allowed" | "rejected"): string =>
     formatNumber(usage.reduce((total, row) => total + row[field], 0));
   const table = formatRows(usage, {
     KEY: ({ key }) => key,
     PERIOD: (row) => row.from,
-    ALLOWED: ({ admitted }) => admitted,
-    REJECTED: ({ denied }) => denied,
+    ALLOWED: ({ allowed }) => allowed,
+    REJECTED: ({ rejected }) => rejected,
   });
   return [
     ...(usage.length > 0 ? [...table, ""] : []),
-    `From ${from} to ${to}: ${sum("admitted")} allowed, ${sum("denied")} rejected.`,
+    `From ${from} to ${to}: ${sum("allowed")} allowed, ${sum("rejected")} rejected.`,
     ...(differs === null
       ? ["Warning: only one of the two collectors replied, so the figures are not cross-checked."]
       : []),

@@ -10,10 +10,6 @@ export interface ClientUsage {
   readonly allowed: number;
   /** The total cost of the rejected requests. */
   readonly rejected: number;
-  /** @deprecated Use `allowed`. */
-  readonly admitted: number;
-  /** @deprecated Use `rejected`. */
-  readonly denied: number;
 }
 
 export interface UsageReport<By = "hour" | "day" | "month" | "period"> {

@@ -89,8 +89,8 @@ function showAccount(fields: object = {}, found?: true) {
   const { rule, limit, count, blockedUntil } = account;
   const quota = buildQuota(rule, limit, blockedUntil ? 0 : limit - count);
   const decision = blockedUntil
-    ? { ...REJECTED, ...quota, reason: "blocked", retryAfter: 3_600, retryAfterSeconds: 3_600 }
-    : { ...ALLOWED, ...quota, source: "owner", how: "owner" };
+    ? { ...REJECTED, ...quota, reason: "blocked", retryAfter: 3_600 }
+    : { ...ALLOWED, ...quota, source: "owner" };
   const ban = blockedUntil && {
     state: "banned",
     hasQuota: false,
@@ -139,7 +139,7 @@ const COUNTING: Descriptions = {
     description:
       "Waits up to `waitMs` until the client has enough quota, and then sets the cost aside as a reservation. Waiting callers are served in order of arrival, worldwide. An allowed decision has a `receipt`. When your work is done, pass that receipt to `POST /v1/settle`.",
     body: json("AcquireBody", { ...REQUEST, waitMs: 5_000 }),
-    result: showResult({ decision: { ...ALLOWED, source: "owner", how: "owner", receipt: RECEIPT } }),
+    result: showResult({ decision: { ...ALLOWED, source: "owner", receipt: RECEIPT } }),
   },
   settle: {
     summary: "Report the actual cost of reserved work",
@@ -170,7 +170,7 @@ const COUNTING: Descriptions = {
 const CUSTOMER = { ...REQUEST, rule: "monthly" };
 const showQuota = (limit: number, remaining: number) =>
   showResult({
-    decision: { ...ALLOWED, ...buildQuota(CUSTOMER.rule, limit, remaining), source: "owner", how: "owner" },
+    decision: { ...ALLOWED, ...buildQuota(CUSTOMER.rule, limit, remaining), source: "owner" },
     duplicate: false,
   });
 
@@ -485,7 +485,7 @@ const usageResult = [
     from,
     to,
     differs: [],
-    usage: [{ key: "key=user-42", from, allowed: 48_210, rejected: 12, admitted: 48_210, denied: 12 }],
+    usage: [{ key: "key=user-42", from, allowed: 48_210, rejected: 12 }],
   }),
   text("text/csv", `key,from,admitted,denied,pending,differs\r\nkey=user-42,${from},48210,12,0,false\r\n`),
 ];

@@ -16,7 +16,7 @@ export const buildQuota = (rule: string, limit: number, remaining: number): obje
   limit,
   remaining,
   reset,
-  quotas: [{ rule, limit, remaining, reset, resetAt: reset }],
+  quotas: [{ rule, limit, remaining, reset }],
 });
 
 export const ALLOWED = {
@@ -24,9 +24,6 @@ export const ALLOWED = {
   ...buildQuota("mail", 20, 19),
   retryAfter: 0,
   source: "local",
-  admitted: true,
-  how: "credit",
-  resetAt: reset,
 };
 export const REJECTED = {
   success: false,
@@ -34,10 +31,6 @@ export const REJECTED = {
   retryAfter: 53,
   reason: "limit",
   source: "owner",
-  admitted: false,
-  how: "owner",
-  resetAt: reset,
-  retryAfterSeconds: 53,
 };
 
 export const ACCOUNT = {

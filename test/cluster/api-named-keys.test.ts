@@ -26,16 +26,16 @@ describe.concurrent("a key in the HTTP API", () => {
     for (const pop of ["LHR", "CDG", "CHI", "TYO", "LHR", "CDG"]) {
       decisions.push(await limit({ rule: "exact", key }, pop));
     }
-    const decision = { rule: "exact", limit: 5, resetAt: expect.any(Number) };
+    const decision = { rule: "exact", limit: 5, reset: expect.any(Number) };
     // openapi.test.ts checks the other fields.
     expect(decisions).toMatchObject([
-      ...[4, 3, 2, 1, 0].map((remaining) => ({ ...decision, remaining, admitted: true, how: "owner" })),
+      ...[4, 3, 2, 1, 0].map((remaining) => ({ ...decision, remaining, success: true, source: "owner" })),
       {
         ...decision,
         remaining: 0,
-        admitted: false,
-        how: expect.stringMatching(/owner|blocked/),
-        retryAfterSeconds: expect.any(Number),
+        success: false,
+        source: expect.stringMatching(/owner|local/),
+        retryAfter: expect.any(Number),
       },
     ]);
   });
@@ -63,7 +63,7 @@ describe.concurrent("a key in the HTTP API", () => {
     for (let request = 0; request < 5; request += 1) {
       await send(cluster, "LHR", "/quiet", ip);
     }
-    expect(await limit({ rule: "quiet", key: ip, cost: 40 })).toMatchObject({ admitted: true, remaining: 5 });
+    expect(await limit({ rule: "quiet", key: ip, cost: 40 })).toMatchObject({ success: true, remaining: 5 });
     expect(await getCount("quiet", ip)).toBe(45);
   });
 
@@ -102,7 +102,7 @@ describe.concurrent("a key in the HTTP API", () => {
     expect((await callApi(cluster, "PUT", keyPath("blocks", "exact", key), { seconds: 60 })).status).toBe(
       200,
     );
-    expect(await limit({ rule: "exact", key })).toMatchObject({ admitted: false });
+    expect(await limit({ rule: "exact", key })).toMatchObject({ success: false });
     expect((await callApi(cluster, "DELETE", keyPath("keys", "exact", key))).status).toBe(200);
     expect(await getCount("exact", key)).toBe(0);
   });

@@ -71,7 +71,7 @@ it("KeyOwner alone provides counters, manual bans, metrics, usage and the dashbo
       expect(await (await call("metrics")).text()).toMatch(admitted);
       expect(await (await call("v1/history?from=0")).text()).toMatch(/"enam":{"minutes":\[\[\d+,\d,\d\]/);
       const { usage } = (await (await call("v1/usage?rule=site")).json()) as { usage: object[] };
-      const used = { key: "ip=203.0.113.1", allowed: 5, rejected: 1, admitted: 5, denied: 1 };
+      const used = { key: "ip=203.0.113.1", allowed: 5, rejected: 1 };
       expect(usage).toContainEqual(expect.objectContaining(used));
     },
     { timeout: 60_000, interval: 500 },

@@ -108,7 +108,7 @@ describe("a caller of the service binding", () => {
     const costs = [8, 5, 2, 1];
     const results: boolean[] = [];
     for (const cost of costs) {
-      results.push((await limiter.limit({ rule, key: "a", cost })).admitted);
+      results.push((await limiter.limit({ rule, key: "a", cost })).success);
     }
     expect(results).toEqual([true, false, true, false]);
   });
@@ -136,9 +136,9 @@ describe("a caller of the service binding", () => {
 
   it("waits in acquire for at most waitMs, and not at all if quota remains", async () => {
     expect(await limiter.acquire({ rule, key: "a", cost: 10, waitMs: 60_000 })).toMatchObject({
-      admitted: true,
+      success: true,
     });
     const denied = await limiter.acquire({ rule, key: "a", waitMs: 50 });
-    expect(denied).toMatchObject({ admitted: false, ticket: expect.any(String) });
+    expect(denied).toMatchObject({ success: false, ticket: expect.any(String) });
   });
 });

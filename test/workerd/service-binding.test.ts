@@ -19,7 +19,6 @@ const QUOTA = {
   limit: 20,
   remaining: 19,
   reset: expect.any(Number),
-  resetAt: expect.any(Number),
 };
 const ONE_USED = {
   success: true,
@@ -27,8 +26,6 @@ const ONE_USED = {
   retryAfter: 0,
   source: "local",
   quotas: [QUOTA],
-  admitted: true,
-  how: "credit",
 };
 
 describe.each([false, true])("the fields limit and ip, with exact: %s", (exact) => {
@@ -91,13 +88,13 @@ describe("the service binding", () => {
     const key = newKey();
     expect(await limiter.limit({ rule: "login", key })).toEqual(ONE_USED);
     expect(await limiter.limit({ rule: "login", key, cost: 18 })).toMatchObject({
-      admitted: true,
-      how: "owner",
+      success: true,
+      source: "owner",
     });
     expect(await limiter.limit({ rule: "login", key, cost: 2 })).toMatchObject({
-      admitted: false,
+      success: false,
       rule: "login",
-      retryAfterSeconds: expect.any(Number),
+      retryAfter: expect.any(Number),
     });
   });
 
@@ -106,11 +103,11 @@ describe("the service binding", () => {
     expect(await limiter.override("login", key, { limit: 0, seconds: 60 })).toMatchObject([
       { limit: 0, override: { limit: 0 } },
     ]);
-    expect(await limiter.limit({ rule: "login", key })).toMatchObject({ admitted: false });
-    expect(await limiter.acquire({ rule: "login", key })).toMatchObject({ admitted: false });
-    expect(await limiter.peek({ rule: "login", key })).toMatchObject({ admitted: false, limit: 0 });
+    expect(await limiter.limit({ rule: "login", key })).toMatchObject({ success: false });
+    expect(await limiter.acquire({ rule: "login", key })).toMatchObject({ success: false });
+    expect(await limiter.peek({ rule: "login", key })).toMatchObject({ success: false, limit: 0 });
     await limiter.override("login", key, null);
-    expect(await limiter.limit({ rule: "login", key })).toMatchObject({ admitted: true });
+    expect(await limiter.limit({ rule: "login", key })).toMatchObject({ success: true });
   });
 
   it("refunds a cost, but never more than was counted", async () => {
@@ -118,10 +115,10 @@ describe("the service binding", () => {
     const request = { rule: "login", key };
     await limiter.limit({ ...request, cost: 3 });
     expect(await limiter.refund({ ...request, cost: 2 })).toEqual({ ...ONE_USED, duplicate: false });
-    expect(await limiter.limit({ ...request, cost: 19 })).toMatchObject({ admitted: true, remaining: 0 });
-    expect(await limiter.refund({ ...request, cost: 3 })).toMatchObject({ how: "owner", remaining: 3 });
-    expect(await limiter.limit({ ...request, cost: 4 })).toMatchObject({ admitted: false });
-    expect(await limiter.limit({ ...request, cost: 3 })).toMatchObject({ admitted: true });
+    expect(await limiter.limit({ ...request, cost: 19 })).toMatchObject({ success: true, remaining: 0 });
+    expect(await limiter.refund({ ...request, cost: 3 })).toMatchObject({ source: "owner", remaining: 3 });
+    expect(await limiter.limit({ ...request, cost: 4 })).toMatchObject({ success: false });
+    expect(await limiter.limit({ ...request, cost: 3 })).toMatchObject({ success: true });
     const other = { rule: "login", key: newKey() };
     await limiter.limit({ ...other, cost: 9 });
     expect(await limiter.refund({ ...other, cost: 99 })).toMatchObject({ remaining: 20 });
@@ -132,34 +129,34 @@ describe("the service binding", () => {
     await limiter.limit({ ...request, cost: 20 });
     const error = await limiter.limit({ ...request, cost: -20 }).then(String, String);
     expect(error).toContain("(use refund to give cost back), got -20");
-    expect(await limiter.limit(request)).toMatchObject({ admitted: false });
+    expect(await limiter.limit(request)).toMatchObject({ success: false });
   });
 
   it("with drain, a rejected call uses up the remaining quota, and an allowed call pays only its cost", async () => {
     const request = { rule: "login", key: newKey() };
     await limiter.limit({ ...request, cost: 15 });
-    expect(await limiter.limit({ ...request, cost: 9 })).toMatchObject({ admitted: false, remaining: 5 });
-    expect(await limiter.limit({ ...request, cost: 5, drain: true })).toMatchObject({ admitted: true });
+    expect(await limiter.limit({ ...request, cost: 9 })).toMatchObject({ success: false, remaining: 5 });
+    expect(await limiter.limit({ ...request, cost: 5, drain: true })).toMatchObject({ success: true });
     await limiter.refund({ ...request, cost: 5 });
     const drained = await limiter.limit({ ...request, cost: 21, drain: true });
-    expect(drained).toMatchObject({ admitted: false, remaining: 0 });
-    expect(await limiter.limit(request)).toMatchObject({ admitted: false, remaining: 0 });
+    expect(drained).toMatchObject({ success: false, remaining: 0 });
+    expect(await limiter.limit(request)).toMatchObject({ success: false, remaining: 0 });
     expect(await limiter.inspect("login", request.key)).toMatchObject([{ count: 20 }]);
   });
 
   it("queues an acquire call until an earlier reservation is settled with a lower cost", async () => {
     const key = newKey();
     const first = await limiter.acquire({ rule: "login", key, cost: 15 });
-    expect(first).toMatchObject({ admitted: true, receipt: expect.any(String) });
+    expect(first).toMatchObject({ success: true, receipt: expect.any(String) });
     const second = limiter.acquire({ rule: "login", key, cost: 15, waitMs: 30_000 });
     expect(await limiter.settle({ receipt: first.receipt ?? "", cost: 2 })).toEqual({ found: true });
-    expect(await second).toMatchObject({ admitted: true, remaining: 3 });
+    expect(await second).toMatchObject({ success: true, remaining: 3 });
     expect(await limiter.settle({ receipt: first.receipt ?? "", cost: 2 })).toEqual({ found: false });
   });
 
   it("can reserve all remaining quota, including the quota leased to isolates", async () => {
     const key = newKey();
-    expect(await limiter.limit({ rule: "login", key, cost: 8 })).toMatchObject({ how: "owner" });
+    expect(await limiter.limit({ rule: "login", key, cost: 8 })).toMatchObject({ source: "owner" });
     // In local workerd, the clock occasionally advances between two reads. Here it always does.
     const { now } = Date;
     let latest = 0;
@@ -168,7 +165,7 @@ describe("the service binding", () => {
       return latest;
     });
     expect(await limiter.limit({ rule: "login", key, cost: 12, holdMs: 1_000 })).toMatchObject({
-      admitted: true,
+      success: true,
       remaining: 0,
     });
   });
@@ -178,10 +175,10 @@ describe("the service binding", () => {
     await limiter.limit({ rule: "login", key, cost: 15 });
     for (let attempt = 0; attempt < 3; attempt += 1) {
       expect(await limiter.peek({ rule: "login", key, cost: 5 })).toMatchObject({
-        admitted: true,
+        success: true,
         remaining: 5,
       });
-      expect(await limiter.peek({ rule: "login", key, cost: 6 })).toMatchObject({ admitted: false });
+      expect(await limiter.peek({ rule: "login", key, cost: 6 })).toMatchObject({ success: false });
       expect(await limiter.inspect("login", key)).toMatchObject([{ rule: "login", count: 15, limit: 20 }]);
     }
   });
@@ -197,13 +194,13 @@ describe("the service binding", () => {
       // An announcement carries a duration, so the hub's end time can only be later.
       return (claim?.blockedUntil ?? 0) >= (blocked?.blockedUntil ?? Number.POSITIVE_INFINITY);
     });
-    const rejected = { admitted: false, rule: "login" };
+    const rejected = { success: false, rule: "login" };
     expect(await limiter.limit({ rule: "login", key, cost: 10 })).toMatchObject(rejected);
     expect(await limiter.unblock("login", key)).toMatchObject([{ blockedUntil: null }]);
     expect(await limiter.override("login", key, { limit: 2, seconds: 60 })).toMatchObject([
       { limit: 2, override: { limit: 2 } },
     ]);
-    expect(await limiter.peek({ rule: "login", key, cost: 3 })).toMatchObject({ admitted: false, limit: 2 });
+    expect(await limiter.peek({ rule: "login", key, cost: 3 })).toMatchObject({ success: false, limit: 2 });
     expect(await limiter.override("login", key, null)).toMatchObject([{ limit: 20, override: null }]);
     expect((await limiter.claims()).map(({ rule }) => rule)).toContain("login");
     expect(await limiter.rules()).toMatchObject([

@@ -30,7 +30,7 @@ it("if the collectors kept different clients in an overflowing hour, the report 
     });
     const period = { from: hour, to: hour + 2, by: "hour" } as const;
     const { usage, differs } = await fetchUsageReport({ KEY_OWNER: { getByName } } as never, "api", period);
-    return [usage.map(({ key, admitted }) => `${key} ${admitted}`).sort(), differs?.length];
+    return [usage.map(({ key, allowed }) => `${key} ${allowed}`).sort(), differs?.length];
   };
   expect(await query(rows)).toEqual([["k1 2", "k1 5", "new-1 1", "others 9"], 0]);
   const late = { ...rows, a: rows.a.slice(1) };

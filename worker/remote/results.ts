@@ -1,7 +1,6 @@
 /** The result types of the HTTP API and of the service binding. */
 
 import type { ClientState } from "../../shared/client-status.ts";
-import type { DecisionSource } from "../../shared/isolate/decision-source.ts";
 import type { CommandResult } from "../../shared/protocol/command-result.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import type { RuleSettings } from "../../shared/rules/rule-settings.ts";
@@ -27,8 +26,6 @@ export interface RuleQuota {
   readonly unlimited?: true;
   /** When the quota resets, as Unix time in milliseconds. */
   readonly reset: number;
-  /** @deprecated Use `reset`. */
-  readonly resetAt: number;
 }
 
 /**
@@ -74,14 +71,6 @@ export interface LimitDecision {
   readonly ticket?: string;
   /** After `peek` or an adjustment: why the rule's requests may use another counter than this key's. */
   readonly warning?: string;
-  /** @deprecated Use `success`. */
-  readonly admitted: boolean;
-  /** @deprecated Use `source`. Its value `"local"` covers both `"credit"` and `"blocked"`. */
-  readonly how: DecisionSource;
-  /** @deprecated Use `reset`. */
-  readonly resetAt?: number;
-  /** @deprecated Use `retryAfter`. */
-  readonly retryAfterSeconds?: number;
 }
 
 /** The key's quota after `unban`. */

@@ -5,8 +5,8 @@ import { createUnicodePattern } from "../../../shared/unicode.ts";
 interface UsageCsvRow {
   readonly key: string;
   readonly from: string;
-  readonly admitted: number;
-  readonly denied: number;
+  readonly allowed: number;
+  readonly rejected: number;
 }
 
 interface UsageCsvReport {
@@ -29,8 +29,8 @@ export function toCsv({ usage, pending = 0, differs }: UsageCsvReport): string {
     return /[",;]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
   };
   const differing = differs && new Set(differs);
-  const rows = usage.map(({ key, from, admitted, denied }) =>
-    [formatKey(key), from, admitted, denied, pending, differing?.has(from) ?? "unknown"].join(","),
+  const rows = usage.map(({ key, from, allowed, rejected }) =>
+    [formatKey(key), from, allowed, rejected, pending, differing?.has(from) ?? "unknown"].join(","),
   );
   return ["key,from,admitted,denied,pending,differs", ...rows, ""].join("\r\n");
 }

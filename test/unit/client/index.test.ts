@@ -86,7 +86,7 @@ describe("a rate limit decision", () => {
   });
 });
 
-// The API also sends the names that the client of version 0.10.0 reads. Here they contradict the current ones.
+// A Worker of version 0.11.0 also sends older names. Here they contradict the current ones.
 describe.each([
   ["without", {}],
   ["with", { admitted: 0, denied: 0, how: "degraded", resetAt: 5, retryAfterSeconds: 5 }],

@@ -98,7 +98,7 @@ describe.runIf(isFull).each(["plain", "hash"])(
         await advance(MINUTE);
         const { body } = await api(`usage?rule=api&by=month${query}`);
         expect(body.differs).toEqual([]);
-        return body.usage.map(({ admitted }: { admitted: number }) => admitted).sort();
+        return body.usage.map(({ allowed }: { allowed: number }) => allowed).sort();
       };
       const check = async (): Promise<string> => {
         const { stdout, stderr } = await cli("check", "--url", API_URL);
@@ -168,7 +168,7 @@ it("a usage report by period keeps customers apart whose masked keys look the sa
   await countAllowed("api", "sk_bob", 1);
   const readLines = async (by: string): Promise<string[]> =>
     (await api(`usage?rule=api&by=${by}`)).body.usage
-      .map(({ key, admitted }: { key: string; admitted: number }) => `${key} ${admitted}`)
+      .map(({ key, allowed }: { key: string; allowed: number }) => `${key} ${allowed}`)
       .sort();
   const lines = ["key=sk* 1", "key=sk* 3"];
   await advance(MINUTE);

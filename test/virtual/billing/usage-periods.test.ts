@@ -105,7 +105,7 @@ it("an anchor on the 31st with a time of day splits the hour of each boundary, i
     from: january,
     to: february,
     differs: [],
-    usage: [{ key: "key=ann", from: january, allowed: 320, rejected: 0, admitted: 320, denied: 0 }],
+    usage: [{ key: "key=ann", from: january, allowed: 320, rejected: 0 }],
   });
   const csv = await query(
     `rule=api&key=ann&anchor=${anchor}&from=2095-12-31T09:30:07Z&to=${march}&format=csv`,
@@ -129,7 +129,7 @@ it("an anchor on the 31st with a time of day splits the hour of each boundary, i
   await expect(runUsageCommand("api", "ann", "--anchor", "soon")).rejects.toThrow("anchor: expected");
   // Reports in UTC count nothing twice.
   expect((await query("rule=api&from=2096-01&by=month")).body).toMatchObject({
-    usage: [{ admitted: 21 }, { admitted: 304 }],
+    usage: [{ allowed: 21 }, { allowed: 304 }],
   });
 });
 
@@ -146,9 +146,9 @@ it("a month in a time zone with a half-hour offset is exact for all clients", as
     usage: object[];
   };
   expect(usage.map((row) => Object.values(row).join(" ")).sort()).toEqual([
-    "key=bob 2096-02-29T18:30:00Z 5 0 5 0",
-    "key=bob 2096-03-31T18:30:00Z 60 0 60 0",
-    "key=cho 2096-03-31T18:30:00Z 7 0 7 0",
+    "key=bob 2096-02-29T18:30:00Z 5 0",
+    "key=bob 2096-03-31T18:30:00Z 60 0",
+    "key=cho 2096-03-31T18:30:00Z 7 0",
   ]);
 });
 

@@ -134,8 +134,8 @@ describe("the HTTP API of a POP that cannot reach owners or its hub", () => {
       ]);
     }
     expect([decided.status, peeked.status, rules.status]).toEqual([200, 200, 200]);
-    const degraded = { admitted: false, how: "degraded", retryAfterSeconds: 1 };
-    expect(decided.body).toMatchObject({ decisions: [degraded, { admitted: false, how: "blocked" }] });
+    const degraded = { success: false, source: "fallback", retryAfter: 1 };
+    expect(decided.body).toMatchObject({ decisions: [degraded, { success: false, source: "local" }] });
     const unavailable = { error: { code: "unavailable", message: detail } };
     expect(peeked.body).toMatchObject({ decisions: [unavailable, unavailable] });
 

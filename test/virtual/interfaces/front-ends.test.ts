@@ -93,9 +93,9 @@ describe("a concurrency limit", () => {
     ["HTTP", async (request: object) => (await http("acquire", request)).decision],
   ])("frees a slot from %s after hold_max", async (_, acquire) => {
     const request = { rule: "slots", key: createKey() };
-    expect(await acquire(request)).toMatchObject({ admitted: true });
+    expect(await acquire(request)).toMatchObject({ success: true });
     // Other reservations last two minutes by default.
-    expect(await acquire({ ...request, waitMs: 15_000 })).toMatchObject({ admitted: true });
+    expect(await acquire({ ...request, waitMs: 15_000 })).toMatchObject({ success: true });
   });
 });
 

@@ -106,7 +106,7 @@ it("a client below the threshold at every POP is claimed after three reports, an
 });
 
 /** Returns the usage of each client, after the isolates have reported. Both collectors must agree. */
-async function getUsage(rule: string): Promise<Record<string, readonly [admitted: number, denied: number]>> {
+async function getUsage(rule: string): Promise<Record<string, readonly [allowed: number, rejected: number]>> {
   await advance(USAGE_DELAY_MS);
   const result = await client.usage({ rule });
   if (result.kind === "failed") {
@@ -118,7 +118,7 @@ async function getUsage(rule: string): Promise<Record<string, readonly [admitted
 
 it("usage includes the decisions of all POPs, costs from responses, and amounts from `record`", async () => {
   const clients = createIps(0, 6);
-  const expected: Record<string, [admitted: number, denied: number]> = {};
+  const expected: Record<string, [allowed: number, rejected: number]> = {};
   for (const [rank, ip] of clients.entries()) {
     const sent = Array.from({ length: 6 * (rank + 1) }, (_, index) =>
       at(POPS[index % 4] ?? "").fetch("/metered", { ip }),

@@ -133,7 +133,7 @@ describe("a bare API key", () => {
     expect(await code("peek", "api", `header:x-api-key=${key}`)).toMatchObject({ reason: "blocked" });
     await advance(MINUTE);
     expect((await http("usage", { rule: "api", key })).usage).toMatchObject([
-      { key: `header:x-api-key=${key}`, allowed: 2, rejected: 0, admitted: 2, denied: 0 },
+      { key: `header:x-api-key=${key}`, allowed: 2, rejected: 0 },
     ]);
     expect(await code("usage", "api", key)).toMatchObject({ allowed: 2 });
     await http("forget", { key });

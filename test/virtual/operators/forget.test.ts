@@ -22,7 +22,7 @@ async function visit(pop: string, path: string, ip: string, times: number): Prom
 
 async function sumUsage(key: string): Promise<number> {
   const { usage } = await http("usage", { rule: "billed", key, from: "0" });
-  return (usage as { admitted: number }[]).reduce((sum, { admitted }) => sum + admitted, 0);
+  return (usage as { allowed: number }[]).reduce((sum, { allowed }) => sum + allowed, 0);
 }
 
 it("bills usage after the erasure, and drops earlier usage that was still in flight", async () => {

@@ -24,8 +24,8 @@ interface UsageReport {
   readonly usage: readonly {
     readonly key: string;
     readonly from: string;
-    readonly admitted: number;
-    readonly denied: number;
+    readonly allowed: number;
+    readonly rejected: number;
   }[];
 }
 
@@ -53,17 +53,17 @@ function summarize({ usage, differs, pending = 0 }: UsageReport, from: number, t
     rejected: 0,
   }));
   const byKey = new Map<string, ClientUsage>();
-  for (const { key, from: start, admitted, denied } of usage) {
+  for (const { key, from: start, allowed, rejected } of usage) {
     const day = days[Math.floor((Date.parse(start) - from) / DAY_MS)];
     if (day === undefined) {
       continue;
     }
-    day.requests += admitted + denied;
-    day.rejected += denied;
+    day.requests += allowed + rejected;
+    day.rejected += rejected;
     const client = byKey.get(key) ?? { key, allowed: 0, rejected: 0 };
     byKey.set(key, client);
-    client.allowed += admitted;
-    client.rejected += denied;
+    client.allowed += allowed;
+    client.rejected += rejected;
   }
   const clients = [...byKey.values()].sort((a, b) => b.allowed - a.allowed || b.rejected - a.rejected);
   const today = new Date().toISOString().slice(0, 10);

@@ -15,7 +15,6 @@ export type Interface = "library" | "middleware" | "binding" | "http";
 export const DIFFERENCES = {
   code: {
     costOfZero: "peek",
-    hasDeprecatedNames: false,
     waitsForBan: true,
     keepsLastLimit: false,
     keepsQueuePosition: false,
@@ -24,7 +23,6 @@ export const DIFFERENCES = {
   },
   api: {
     costOfZero: "invalid",
-    hasDeprecatedNames: true,
     waitsForBan: false,
     keepsLastLimit: true,
     keepsQueuePosition: true,
@@ -230,7 +228,7 @@ export function buildExpectation(call: Call, plan: Plan, outcome: Outcome, obser
     return { status: decision.success ? 200 : 429, retryAfter: header, body: result };
   }
   const named = {
-    ...(getDifferences(via).hasDeprecatedNames ? addDeprecatedNames(result, decision, observed) : result),
+    ...result,
     ...(outcome.isIneffective && { warning: NOTHING_REFUNDED }),
   };
   const isUnban = operation.kind === "unban";
@@ -304,25 +302,6 @@ function describeResult(call: Call, decision: Decision, observed: Observed) {
     source: mayBeLocal ? oneOf("owner", "local") : "owner",
     quotas: [quota],
     receipt: operation.kind === "reserve" && success ? anyOfType("string") : undefined,
-  };
-}
-
-function addDeprecatedNames(
-  result: ReturnType<typeof describeResult>,
-  { reason }: Decision,
-  observed: Observed,
-) {
-  const { success, reset, quotas } = result;
-  // If no time helps a request, an unused counter reports the current time here.
-  const mayBeNow = reason === "too-large" || reason === "denied";
-  const resetAt = mayBeNow ? either([reset, between(observed.sentAt, observed.receivedAt)]) : reset;
-  return {
-    ...result,
-    quotas: quotas.map((quota) => ({ ...quota, resetAt })),
-    admitted: success,
-    how: observed.isLocal ? (success ? "credit" : "blocked") : "owner",
-    resetAt,
-    retryAfterSeconds: observed.retryAfter || undefined,
   };
 }
 

@@ -5,7 +5,7 @@ import { expect, it } from "vitest";
 import { toCsv } from "../../../../../plugins/api/monitoring/usage-csv.ts";
 
 const formatRow = (key: string): string =>
-  toCsv({ differs: [], usage: [{ key, from: "2026-12-01", admitted: 1, denied: 0 }] }).split(
+  toCsv({ differs: [], usage: [{ key, from: "2026-12-01", allowed: 1, rejected: 0 }] }).split(
     "\r\n",
   )[1] as string;
 
@@ -39,7 +39,7 @@ it("has no formula cell, whichever separator a spreadsheet expects", async () =>
 });
 
 it("shows in each row whether the report is incomplete", () => {
-  const usage = ["2026-11", "2026-12"].map((from) => ({ key: "k", from, admitted: 1, denied: 0 }));
+  const usage = ["2026-11", "2026-12"].map((from) => ({ key: "k", from, allowed: 1, rejected: 0 }));
   expect(toCsv({ usage, pending: 3, differs: ["2026-12"] })).toBe(
     "key,from,admitted,denied,pending,differs\r\nk,2026-11,1,0,3,false\r\nk,2026-12,1,0,3,true\r\n",
   );
