@@ -1,7 +1,4 @@
-/** Version 0.10.0, which runs beside the current code, and ways to run its programs and its CLI. */
-import { execFileSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+/** Version 0.11.0, which runs beside the current code, and ways to run its programs. */
 import { join } from "node:path";
 import { NO_HISTORY, PREVIOUS_RELEASE, releasedSource } from "../loadtest/tools/released.ts";
 import { ENTRIES } from "../scripts/entries.ts";
@@ -20,22 +17,3 @@ export const importFromSource = (source: string, code: string): string =>
   code.replace(/(?<=from )"onecount(?:\/([\w/-]+))?"/g, (_, entry = "index") =>
     JSON.stringify(join(source, ENTRIES[entry.replace("/", "-") as keyof typeof ENTRIES])),
   );
-
-export interface ConvertedVariables {
-  readonly RULES: object;
-  readonly RULE_IDS: object;
-}
-
-/** Runs its `onecount convert` in a project with this program and this list in `RULES`. Returns the new variables. */
-export function convertList(list: readonly object[], program: string): ConvertedVariables {
-  const folder = mkdtempSync(join(tmpdir(), "onecount-convert-"));
-  const config = join(folder, "wrangler.json");
-  try {
-    writeFileSync(join(folder, "index.ts"), program);
-    writeFileSync(config, JSON.stringify({ name: "site", main: "index.ts", vars: { RULES: list } }, null, 2));
-    execFileSync(process.execPath, [join(`${PREVIOUS}`, "cli/main.ts"), "convert"], { cwd: folder });
-    return JSON.parse(readFileSync(config, "utf8")).vars;
-  } finally {
-    rmSync(folder, { recursive: true });
-  }
-}

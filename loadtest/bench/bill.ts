@@ -106,7 +106,7 @@ export async function bench({ progress, workloads = /^/, log, beside }: Context)
 
 async function loadRelease({ name, source }: NonNullable<Context["beside"]>): Promise<Limiter> {
   const bundle = await buildBundle(source).catch(() =>
-    fail(`--beside ${name}: the bill needs a commit of version 0.2.0 or later`),
+    fail(`--beside ${name}: the source of that commit cannot be bundled`),
   );
   return createOnecount(bundle);
 }

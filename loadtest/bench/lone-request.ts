@@ -2,8 +2,10 @@
  * The CPU time of a request that has its isolate to itself, including its background work. The Free plan limits that time,
  * and on a small site most visits start like this.
  */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import { fail } from "../../cli/terminal/run.ts";
+import { PREVIOUS_RELEASE } from "../tools/released.ts";
 import { atMost, type Context, createOutcome, fixed, type Outcome, range, tabulate } from "./benchmark.ts";
 import { readCpuNanoseconds } from "./cpu.ts";
 import { summarize } from "./interleave.ts";
@@ -18,8 +20,8 @@ const ROUND_MS = 30_500;
 /** The sites take turns, so that their timers do not compete for a core. */
 const STAGGER_MS = 150;
 
-/** The goal, as a multiple of version 0.9.0, which polled once a second. */
-const BEFORE = { commit: "5ca5d300", maxRatio: 0.7 };
+/** The goal, as a multiple of the previous release. */
+const BEFORE = { commit: PREVIOUS_RELEASE, maxRatio: 1.05 };
 
 export const bench = ({ rounds, progress, beside }: Context): Promise<Outcome> =>
   withScope(async (scope) => {

@@ -3,14 +3,11 @@
 import { fail, parseOptions } from "../../cli/terminal/run.ts";
 import { parseIntegerOption } from "../../cli/terminal/values.ts";
 import { quote } from "../../shared/quote.ts";
-import { releasedSource } from "../tools/released.ts";
+import { PREVIOUS_RELEASE, releasedSource } from "../tools/released.ts";
 import type { Context } from "./benchmark.ts";
 import { SITE_CASES } from "./sites.ts";
 import { STARTUP_CASES } from "./startup-workers.ts";
 import { SCENARIOS } from "./throughput-scenarios.ts";
-
-/** The commit that `--beside` measures by default. */
-const RELEASE = "3700643";
 
 /** The median of fewer rounds is too noisy. */
 export const ROUNDS_MIN = 7;
@@ -52,7 +49,7 @@ throughput  the CPU time per request in workerd, compared with other limiters an
 --workloads RE the workloads of bill, crowded-hub, botnet and waits whose names match this regular expression,
                such as "login|llm" (default: all)
 --log FILE     the access log for the workloads of bill that replay one (default: examples/traffic/access.log)
---beside ID    another commit for throughput, lone-request and bill to measure, or "none" (default: ${RELEASE}
+--beside ID    another commit for throughput, lone-request and bill to measure, or "none" (default: ${PREVIOUS_RELEASE}
                for throughput, otherwise none)
 --json         print one JSON document on stdout
 --help         show this help
@@ -107,9 +104,11 @@ function parseWorkloads(pattern: string): RegExp {
 
 function parseBeside(commit: string | undefined): Context["beside"] {
   const source =
-    commit === undefined || /^[0-9a-f]{7,40}$/.test(commit) ? releasedSource(commit ?? RELEASE) : undefined;
+    commit === undefined || /^[0-9a-f]{7,40}$/.test(commit)
+      ? releasedSource(commit ?? PREVIOUS_RELEASE)
+      : undefined;
   if (source !== undefined) {
-    return { name: commit ?? `release ${RELEASE}`, source, isRequested: commit !== undefined };
+    return { name: commit ?? `release ${PREVIOUS_RELEASE}`, source, isRequested: commit !== undefined };
   }
   if (commit !== undefined) {
     fail(`--beside: expected a commit hash of this repository or "none", got ${quote(commit)}`);

@@ -87,27 +87,13 @@ export const bench = ({ rounds, progress, starts }: Context): Promise<Outcome> =
     const heading = `A new isolate in workerd: ms of CPU time and MB of memory beyond an empty Worker, medians of ${rounds} rounds`;
     return createOutcome([heading, table], { workers: figures }, [
       ...createGoal(
-        "a cold start takes at most 1.05 times as long as in version 0.10.0",
+        "a cold start takes at most 1.05 times as long as in version 0.11.0",
         "totalMs",
         1.05,
         "init",
         "init-previous",
       ),
       ...createGoal("so does one under an exact rule", "totalMs", 1.05, "init-exact", "init-exact-previous"),
-      ...createGoal(
-        "a cold start costs no more than in version 0.2.0",
-        "totalMs",
-        1,
-        "init",
-        "init-released",
-      ),
-      ...createGoal(
-        "the first exact request takes at most two thirds of its time in version 0.4.0",
-        "firstRequestMs",
-        2 / 3,
-        "init-exact",
-        "init-exact-released",
-      ),
       ...createGoal(
         "a full hub at most doubles the first request's time",
         "firstRequestMs",

@@ -7,7 +7,7 @@ import type { HttpClient } from "./http-client.ts";
 import type { Scope } from "./scope.ts";
 import { createProxyService, SOURCE, serve } from "./servers.ts";
 import { Comparison, type RelativeResult, SERVER_COLUMNS } from "./throughput-comparison.ts";
-import { getVariables, type Scenario, SITE_BANS } from "./throughput-scenarios.ts";
+import { type Scenario, SITE_BANS } from "./throughput-scenarios.ts";
 
 const ADMIN_TOKEN = "the-admin-token-of-a-benchmark";
 
@@ -27,7 +27,7 @@ export async function compareNetworks(scope: Scope, scenario: Scenario, context:
   const { name, text, path } = scenario;
   // All nine hubs share one process, and their copies of the list do not fit into the small heap.
   const start = (source = SOURCE) =>
-    serve(scope, [createProxyService(source, { ...getVariables(scenario, source), ADMIN_TOKEN })], {
+    serve(scope, [createProxyService(source, { ...scenario.vars, ADMIN_TOKEN })], {
       hasDefaultHeap: true,
     });
   const comparison = new Comparison(scope);

@@ -1,6 +1,5 @@
 /** The scenarios of the throughput benchmark: their rules, their clients and the expected response. */
-import { globSync } from "node:fs";
-import { type RuleTable, toRawRules } from "../../shared/rules/parsing/rule-table.ts";
+import type { RuleTable } from "../../shared/rules/parsing/rule-table.ts";
 import { getClientAddress } from "./addresses.ts";
 
 export interface Scenario {
@@ -18,15 +17,6 @@ export interface Scenario {
   readonly status: 200 | 429;
   /** The owners that should exist afterwards. A client below the threshold has none. */
   readonly owners: number;
-}
-
-/**
- * Returns a scenario's variables for the proxy Worker in a source folder. The default baseline reads rules only as a
- * list. With a table, it would run without limits and look fast.
- */
-export function getVariables({ vars }: Scenario, source: string): Readonly<Record<string, unknown>> {
-  const readsTables = globSync("shared/rules/**/rule-table.ts", { cwd: source }).length > 0;
-  return readsTables ? vars : { ...vars, RULES: toRawRules(vars.RULES) };
 }
 
 /** With this many returning clients, each sends a few requests per minute, and stays in the compact client table. */

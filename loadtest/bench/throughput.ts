@@ -33,7 +33,7 @@ import {
 } from "./throughput-comparison.ts";
 import { compareSites } from "./throughput-middleware.ts";
 import { compareNetworks } from "./throughput-networks.ts";
-import { getVariables, NETWORKS, SCENARIOS, type Scenario, SITE_BANS } from "./throughput-scenarios.ts";
+import { NETWORKS, SCENARIOS, type Scenario, SITE_BANS } from "./throughput-scenarios.ts";
 
 interface ScenarioFigures {
   readonly name: string;
@@ -100,7 +100,7 @@ async function compare(scope: Scope, scenario: Scenario, context: Context): Prom
   await add("a trivial limiter", { entry: getEntryPath("trivial"), vars: { RESPONSE: response } });
   if (context.beside) {
     const { name: label, source } = context.beside;
-    await add(label, createProxyService(source, getVariables(scenario, source)));
+    await add(label, createProxyService(source, scenario.vars));
   }
   const { onecount, others } = await comparison.measure(context);
   await checkOwners(scenario, server);

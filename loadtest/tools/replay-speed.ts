@@ -1,22 +1,20 @@
 /**
- * `node loadtest/tools/replay-speed.ts LOG`: the replay's CPU time and peak memory, compared with an earlier release and
+ * `node loadtest/tools/replay-speed.ts LOG`: the replay's CPU time and peak memory, compared with the previous release and
  * GoAccess.
  */
 import { execFile } from "node:child_process";
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { promisify } from "node:util";
 import { formatTable } from "../../cli/terminal/columns.ts";
 import { fail, parseOptions, runCli } from "../../cli/terminal/run.ts";
-import { releasedSource } from "./released.ts";
-
-const RELEASE = "3700643";
+import { PREVIOUS_RELEASE, releasedSource } from "./released.ts";
 
 const HELP = `node loadtest/tools/replay-speed.ts LOG
 
-Replays a log, such as that of loadtest/tools/make-log.ts, with today's code and with that of ${RELEASE}, which proposes no
-rules. If GoAccess is installed, it reads the log too, in the combined format. All run at the same time, so that a busy
+Replays a log, such as that of loadtest/tools/make-log.ts, with today's code and with that of ${PREVIOUS_RELEASE}.
+If GoAccess is installed, it reads the log too, in the combined format. All run at the same time, so that a busy
 machine slows them alike.
 `;
 
@@ -27,8 +25,7 @@ async function measureReplay(
   log: string,
   cwd: string,
 ): Promise<readonly [seconds: number, megabytes: number]> {
-  // Earlier releases keep the CLI in package/.
-  const main = join(source, existsSync(join(source, "cli")) ? "cli/main.ts" : "package/cli.ts");
+  const main = join(source, "cli/main.ts");
   const args = ["--import", PRINT_USAGE, main, "replay", log];
   const { stderr } = await promisify(execFile)(process.execPath, args, { cwd });
   const used: NodeJS.ResourceUsage = JSON.parse(stderr.trimEnd().split("\n").at(-1) ?? "");
@@ -49,7 +46,7 @@ async function measureGoAccess(log: string, cwd: string): Promise<number | undef
 void runCli(async () => {
   const [log = fail("no log file given (see --help)")] = parseOptions({}, HELP, 1).positionals;
   const sources = [
-    releasedSource(RELEASE) ?? fail(`the Git history does not contain ${RELEASE}`),
+    releasedSource(PREVIOUS_RELEASE) ?? fail(`the Git history does not contain ${PREVIOUS_RELEASE}`),
     resolve(import.meta.dirname, "../.."),
   ];
   // Without a configuration, both versions count clients by IP address.
@@ -58,7 +55,7 @@ void runCli(async () => {
     const goAccess = measureGoAccess(resolve(log), empty);
     const used = await Promise.all(sources.map((source) => measureReplay(source, resolve(log), empty)));
     const rows = used.map(([seconds, megabytes], at) => [
-      at === 0 ? RELEASE : "today",
+      at === 0 ? PREVIOUS_RELEASE : "today",
       seconds.toFixed(1),
       megabytes.toFixed(0),
     ]);

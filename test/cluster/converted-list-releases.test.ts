@@ -1,10 +1,11 @@
-/** A project with a list in RULES is converted by `onecount convert` of version 0.10.0, and then upgraded. */
+/** A project with a list in RULES has stored its data with version 0.10.0, whose `onecount convert` has pinned its ids. */
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
 import { ROOT } from "../../scripts/entries.ts";
-import { convertList, importFromSource, PREVIOUS } from "../previous-release.ts";
+import { convertList, getListRelease } from "../converted-list.ts";
+import { importFromSource, PREVIOUS } from "../previous-release.ts";
 import { runWorkers, type Workers } from "./workers.ts";
 
 const ADMIN_TOKEN = "0123456789abcdef0123456789abcdef";
@@ -74,7 +75,7 @@ it.skipIf(PREVIOUS === undefined)(
       attacker: await countAllowed(1, ATTACKER, "/login"),
     });
 
-    await deploy(`${PREVIOUS}`, { RULES: LIST });
+    await deploy(`${getListRelease()}`, { RULES: LIST });
     expect([await countAllowed(3, CUSTOMER), await countAllowed(4, PRO_CUSTOMER)]).toEqual([3, 4]);
     expect(await countAllowed(2, ATTACKER, "/login")).toBe(1);
     await callApi("block", { rule: "site", key: BANNED, seconds: "forever" });

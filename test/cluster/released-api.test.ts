@@ -1,4 +1,4 @@
-/** The Node client and the HTTP API of version 0.10.0 each work with the other one of today. */
+/** The Node client and the HTTP API of version 0.11.0 each work with the other one of today. */
 import { describe, expect, it } from "vitest";
 import * as currentClient from "../../client/index.ts";
 import { LOCAL_TOKEN } from "../../loadtest/cluster/cluster.ts";
@@ -17,8 +17,8 @@ const rules = {
 };
 const options = { rules, pops: ["LHR"], distance: 0 };
 
-/** The OpenAPI document of 0.10.0 marks these as optional, and says that their values mean nothing. */
-const MEANINGLESS_FIELD = /\.(accounts\.\d+\.reserved|rules\.\d+\.strict):/;
+/** The OpenAPI document of 0.11.0 marks these as deprecated. */
+const REMOVED_FIELD = /\.decision(s\.\d+)?(\.quotas\.\d+)?\.(admitted|how|resetAt|retryAfterSeconds):/;
 
 /** Lists the path and the type of every value in a response. */
 const listFields = (value: unknown, path = ""): readonly string[] =>
@@ -26,7 +26,7 @@ const listFields = (value: unknown, path = ""): readonly string[] =>
     ? Object.entries(value).flatMap(([name, field]) => listFields(field, `${path}.${name}`))
     : [`${path}: ${typeof value}`];
 
-describe.skipIf(PREVIOUS === undefined)("beside version 0.10.0", { shuffle: false }, async () => {
+describe.skipIf(PREVIOUS === undefined)("beside version 0.11.0", { shuffle: false }, async () => {
   if (PREVIOUS === undefined) {
     return;
   }
@@ -39,8 +39,7 @@ describe.skipIf(PREVIOUS === undefined)("beside version 0.10.0", { shuffle: fals
   }, async () => {
     // These routes do not return JSON, depend on when reports arrive, or need a second secret.
     const operations = listOperations(DOCUMENT).filter(
-      ({ path }) =>
-        !/openapi|live|metrics|history|claims|previous-hashes|derived-secret|status|charge/.test(path),
+      ({ path }) => !/openapi|live|metrics|history|claims|previous-hashes|derived-secret/.test(path),
     );
     for (const { method, path, requestBody } of operations) {
       const url = `${path.replace("{rule}", "team").replace("{key}", "ann")}${method === "GET" && path === "/v1/usage" ? "?rule=mail&to=2020&from=2020" : ""}`;
@@ -58,7 +57,7 @@ describe.skipIf(PREVIOUS === undefined)("beside version 0.10.0", { shuffle: fals
         );
         const fields = listFields(after?.body);
         const missing = listFields(before?.body).filter(
-          (field) => !fields.includes(field) && !MEANINGLESS_FIELD.test(field),
+          (field) => !fields.includes(field) && !REMOVED_FIELD.test(field),
         );
         expect
           .soft([method, path, before?.status, after?.status, missing])

@@ -1,5 +1,5 @@
 /**
- * A rolling upgrade from version 0.10.0. Its Workers and Durable Objects first count and ban by themselves. The
+ * A rolling upgrade from version 0.11.0. Its Workers and Durable Objects first count and ban by themselves. The
  * objects are then upgraded and rolled back, while half of the Workers run each release. Clients keep sending
  * requests throughout.
  */
@@ -19,7 +19,7 @@ import { callApi, fetchMetrics, keyPath, waitForAllPops } from "./api-client.ts"
 import { getOwnerState, newAddress, send, until } from "./client.ts";
 import { POPS } from "./clusters.ts";
 
-/** The POPs that run version 0.10.0. */
+/** The POPs that run version 0.11.0. */
 const OLDER = ["LHR", "CHI"];
 const HOUR_S = 3_600;
 const LIMIT = 20;
@@ -143,7 +143,7 @@ async function runCommands(pop: string): Promise<void> {
   expect(await countAllowedOn("/exact", reset, LIMIT + 2)).toBe(LIMIT);
 }
 
-describe.skipIf(PREVIOUS === undefined)("alongside version 0.10.0", { shuffle: false }, () => {
+describe.skipIf(PREVIOUS === undefined)("alongside version 0.11.0", { shuffle: false }, () => {
   let storage: string;
   let isRunning = true;
   const lines: string[] = [];
@@ -191,7 +191,7 @@ describe.skipIf(PREVIOUS === undefined)("alongside version 0.10.0", { shuffle: f
     }
   }
 
-  it("version 0.10.0 counts and blocks by itself", async () => {
+  it("version 0.11.0 counts and blocks by itself", async () => {
     await deploy(PREVIOUS, POPS);
     known = await createClients();
     for (const pop of POPS) {

@@ -70,7 +70,7 @@ async function send(worker: string, target: string, headers = {}, method = "GET"
   return status === 200 ? body.toString() : status;
 }
 
-describe.runIf(PREVIOUS)("beside version 0.10.0", { timeout: 60_000 }, () => {
+describe.runIf(PREVIOUS)("beside version 0.11.0", { timeout: 60_000 }, () => {
   describe.each(["new-application", "old-application"])("the %s", (worker) => {
     it("limits requests and batches", async () => {
       for (const result of ["ok", "ok", 429]) {
@@ -94,8 +94,8 @@ describe.runIf(PREVIOUS)("beside version 0.10.0", { timeout: 60_000 }, () => {
     });
   });
 
-  it("the new application learns that the old limiter cannot erase a key", async () => {
-    expect(await send("new-application", "/forget")).toBe(`the limiter's Worker has no method "forget"`);
+  it("the old limiter erases a key for the new application", async () => {
+    expect(await send("new-application", "/forget")).toBe("erased");
   });
 
   it("the new application bounds a batch with large headers", async () => {

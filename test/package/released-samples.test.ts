@@ -1,6 +1,6 @@
 /**
- * The samples and examples of the user docs of version 0.10.0 compile against the packed package, and respond as they do
- * with the package of 0.10.0. The pages, and their cases of the bypass test, come from the Git history.
+ * The samples and examples of the user docs of version 0.11.0 compile against the packed package, and respond as they do
+ * with the package of 0.11.0. The pages, and their cases of the bypass test, come from the Git history.
  */
 import { cpSync, globSync, readFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
@@ -19,14 +19,11 @@ import { listRoutes, requestRoute, runSamples } from "./sample-workers.ts";
 import { explainNotRunnable, findSamples, needsOwnProject, PROJECT_FILES, type Sample } from "./samples.ts";
 import { createProject } from "./tools.ts";
 
-/** The folder for the projects that use the package of 0.10.0. */
+/** The folder for the projects that use the package of 0.11.0. */
 const BEFORE = "released-samples";
 const CLIENT_IP = "192.0.2.1";
 /** The times in a response. They are compared too, unless a case needs a running clock. */
 const TIMES = /(?<=;t=|retry-after: |until )[\dT:.-]+/g;
-
-/** A program that follows the page on the deprecated API has to be converted. */
-const isDeprecated = (page: string): boolean => page.includes("upgrading/deprecated");
 
 async function readRelease(source: string) {
   const load = (file: string) =>
@@ -35,7 +32,7 @@ async function readRelease(source: string) {
   const cases: Readonly<Record<string, Case | Case[]>> = (await load("sample-cases.ts")).SAMPLE_CASES;
 
   const pages = listPages(source)
-    .filter((page) => !isContributorPage(page) && !isDeprecated(page))
+    .filter((page) => !isContributorPage(page))
     .map((page) => ({ page, text: readFileSync(join(source, page), "utf8") }));
   return {
     source,
@@ -43,11 +40,9 @@ async function readRelease(source: string) {
       .flatMap(({ text }) => findCodeBlocks(text).filter(isGenerated))
       .map(({ code }) => code.trim()),
     samples: pages.flatMap(({ page, text }) => findSamples(page, text)),
-    cases: [...programs]
-      .filter(([name]) => !isDeprecated(name))
-      .flatMap(([name, program]) =>
-        [cases[name] ?? []].flat().map((testCase) => ({ name, program, testCase })),
-      ),
+    cases: [...programs].flatMap(([name, program]) =>
+      [cases[name] ?? []].flat().map((testCase) => ({ name, program, testCase })),
+    ),
   };
 }
 
@@ -109,7 +104,7 @@ async function recordResponses(site: Site, testCase: Case): Promise<readonly str
   return responses;
 }
 
-describe.skipIf(release === undefined)("the user docs of 0.10.0", () => {
+describe.skipIf(release === undefined)("the user docs of 0.11.0", () => {
   beforeAll(() => void installReleasedPackage(BEFORE), 180_000);
 
   it("have samples that compile, including the generated ones of the TypeScript reference", () => {

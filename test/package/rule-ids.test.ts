@@ -3,6 +3,7 @@ import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, describe, expect, inject, it, vi } from "vitest";
 import { formatTime } from "../../cli/ids/entry.ts";
+import { convertList } from "../converted-list.ts";
 import { countAllowed } from "../count-allowed.ts";
 import { ADMIN_TOKEN, callAdminApi, DAY_MS, KEY_SECRET, send, TIME_ZONE, WEEK_SECONDS } from "./admin-api.ts";
 import { buildReleasedPackage, RELEASED_SOURCE } from "./released-package.ts";
@@ -66,7 +67,7 @@ class Project {
     this.config = join(this.folder, "wrangler.jsonc");
   }
 
-  /** Runs the project with the packed package or with version 0.10.0. Its objects keep their storage. */
+  /** Runs the project with the packed package or with version 0.11.0. Its objects keep their storage. */
   async deploy(release: "released" | "packed", secrets: object = { KEY_SECRET }): Promise<void> {
     await worker?.stop();
     const variables = { ADMIN_TOKEN, HEADERS: "legacy", ...secrets };
@@ -154,17 +155,16 @@ function addEntries(project: Project, warnings: readonly string[]): void {
 }
 
 describe.skipIf(RELEASED_SOURCE === undefined)(
-  "state that 0.10.0 stored for a list",
+  "state that 0.11.0 stored under the pinned ids of a converted list",
   { timeout: 120_000 },
   () => {
-    /** Returns a project whose rules are already a table, while its Worker still runs the list. */
+    /** Returns a project that has lost its RULE_IDS, while its Worker still runs with them. */
     async function startReleased(name: string): Promise<Project> {
-      const project = new Project(name, {
-        RULES: Object.entries(RULES).map(([name, rule]) => ({ name, ...rule })),
-      });
+      const list = Object.entries(RULES).map(([name, rule]) => ({ name, ...rule }));
+      const project = new Project(name, { RULES, RULE_IDS: convertList(list, CODE).RULE_IDS });
       await project.deploy("released");
       await writeState();
-      project.edit((vars) => Object.assign(vars, { RULES }));
+      project.edit((vars) => Object.assign(vars, { RULE_IDS: undefined }));
       return project;
     }
 

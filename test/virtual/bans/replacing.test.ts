@@ -1,11 +1,10 @@
 /** A new ban or override does not end a longer one by accident, through any interface. */
 import { PassThrough } from "node:stream";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { PREVIOUS } from "../../previous-release.ts";
 import { DAY, HOUR, MINUTE, SECOND } from "../support/deployment.ts";
 import { deployForEachTest } from "../support/front-ends.ts";
 
-const { at, advance, getSite, deployEmpty } = deployForEachTest({
+const { at, advance, getSite } = deployForEachTest({
   rules: { api: { match: { path: "/" }, limit: 100, window: "1m", exact: true } },
 });
 const { api, binding, cli, client, code, http, list } = at("ORD");
@@ -112,25 +111,6 @@ describe("the records of a ban that has changed nothing", () => {
     expect((await api("together", { ...group, what: "unban", replace: true })).status).toBe(400);
   });
 });
-
-it.skipIf(PREVIOUS === undefined)(
-  "a Worker of 0.10.0 refuses replace, and the error says what to do",
-  async () => {
-    await deployEmpty({ source: PREVIOUS });
-    await client.block("api", ADDRESS, "forever");
-
-    const advice = expect.stringContaining("0.10.0 replaces every ban, so leave the option out");
-    expect(await client.block("api", ADDRESS, 60, { replace: true })).toMatchObject({ message: advice });
-    expect(await cli("ban", "api", ADDRESS, "--for=1m", "--replace")).toMatchObject({
-      code: 1,
-      stderr: advice,
-    });
-    expect(await getStatusAfter(HOUR)).toBe(429);
-
-    expect(await client.block("api", ADDRESS, 60, { replace: false, reason: "" })).toEqual({ kind: "done" });
-    expect(await getStatusAfter(HOUR)).toBe(200);
-  },
-);
 
 describe("the CLI's override", () => {
   const override = (limit: number, duration: string, ...options: string[]) =>

@@ -8,15 +8,12 @@ import { describe, expect, it } from "vitest";
 import { sumCounts } from "../../../simulation/virtual-platform/meter.ts";
 import { PREVIOUS } from "../../previous-release.ts";
 import { listSeeds } from "../models/plain-object/draw.ts";
-import { DAY, type Deployment, deploy, HOUR, MINUTE, type Scope } from "../support/deployment.ts";
+import { type Deployment, deploy, HOUR, MINUTE, type Scope } from "../support/deployment.ts";
 import { Trial } from "./following/trial.ts";
+import { COMMITS, loadRecording } from "./recording.ts";
 
-describe.skipIf(PREVIOUS === undefined)("beside version 0.10.0", () => {
+describe.skipIf(PREVIOUS === undefined)("beside version 0.11.0", () => {
   it.each(listSeeds(12))("entries follow their clients (SEED=%i)", async (seed) => {
-    await (await Trial.start(seed)).run(40);
-  });
-
-  it.each([5_364, 5_685])("a distant owner of that version may take over 3 s (SEED=%i)", async (seed) => {
     await (await Trial.start(seed)).run(40);
   });
 
@@ -55,52 +52,32 @@ describe.skipIf(PREVIOUS === undefined)("beside version 0.10.0", () => {
   it.each([
     ["the objects of onecount", { worker: core.worker }, "api"],
     ["onecount/core", core, undefined],
-  ] as const)(
-    "a new site with %s writes no more rows, and makes no more calls once its hubs have started",
-    async (_, preset, rule) => {
-      const options = {
-        ...preset,
-        rules: rule ? { pages, api } : { pages },
-        env: { KEY_SECRET: undefined },
-      } as never as object;
-      const [oldSite, site] = [await deploy({ ...options, source: PREVIOUS }), await deploy(options)];
+  ] as const)("a new site with %s writes no more rows, and makes no more calls", async (_, preset, rule) => {
+    const options = {
+      ...preset,
+      rules: rule ? { pages, api } : { pages },
+      env: { KEY_SECRET: undefined },
+    } as never as object;
+    const [oldSite, site] = [await deploy({ ...options, source: PREVIOUS }), await deploy(options)];
 
-      // Under a long window, each of the two hubs asks the eight others once whether the site is new. Its first isolate asks
-      // the earlier owner meanwhile, and so has to ask its own again.
-      for (const extraCalls of [rule ? 2 * (8 + 2) : 0, 0]) {
-        const [released, { calls, rows }] = [await measure(oldSite, rule), await measure(site, rule)];
-        expect(calls).toBeLessThanOrEqual(released.calls + extraCalls);
-        expect(rows).toBeLessThanOrEqual(released.rows);
-      }
-    },
-  );
-
-  it("nor does an upgraded site, once its earlier groups are gone", async () => {
-    const costs = [];
-    for (const source of [PREVIOUS, undefined]) {
-      const site = await deploy({ source: PREVIOUS, rules: { pages, api }, env: { KEY_SECRET: undefined } });
-      await measure(site, "api");
-      await site.redeploy({ source });
-      await measure(site, "api");
-      await site.advance(36 * DAY);
-      await measure(site, "api");
-      costs.push(await measure(site, "api"));
-    }
-    expect(costs[1]?.calls).toBeLessThanOrEqual(costs[0]?.calls as number);
-    expect(costs[1]?.rows).toBeLessThanOrEqual(costs[0]?.rows as number);
+    const [released, { calls, rows }] = [await measure(oldSite, rule), await measure(site, rule)];
+    expect(calls).toBeLessThanOrEqual(released.calls);
+    expect(rows).toBeLessThanOrEqual(released.rows);
   });
+});
 
-  it.each([true, false])(
-    "a plain upgrade lifts no ban and renews no quota (old objects: %s)",
-    async (hasOldObjects) => {
-      const login = { match: false, limit: 2, window: "1m", block_for: "1d" } as const;
-      const site = await deploy({
-        source: PREVIOUS,
-        rules: { pages, api, login },
-        env: { KEY_SECRET: undefined },
-      });
+// Without KEY_SECRET, version 0.10.0 hashed keys with a public constant, and stored no groups.
+it("an upgrade from the public secret lifts no ban and renews no quota", async () => {
+  const pages = { match: { path: "/**" }, limit: 100, window: "1m" } as const;
+  const api = { match: false, limit: 1_000, window: "month" } as const;
+  const login = { match: false, limit: 2, window: "1m", block_for: "1d" } as const;
+  const site = await deploy({ rules: { pages, api, login }, env: { KEY_SECRET: undefined } });
+  const purchase = ["api", "ann", 5, { idempotencyKey: "payment-1" }] as const;
+  await loadRecording(site, {
+    name: "public-secret",
+    commit: COMMITS["0.10.0"],
+    async write() {
       const old = site.startIsolate().limiter;
-      const purchase = ["api", "ann", 5, { idempotencyKey: "payment-1" }] as const;
       await old.block("pages", "203.0.113.66", "forever", { reason: "scraper" });
       await old.override("api", "bob", 7, "forever");
       await old.limit("api", "ann", { cost: 700 });
@@ -109,22 +86,19 @@ describe.skipIf(PREVIOUS === undefined)("beside version 0.10.0", () => {
         await old.limit("login", "eve");
       }
       await site.advance(HOUR);
-
-      await (hasOldObjects
-        ? site.redeployWorkers({ source: undefined })
-        : site.redeploy({ source: undefined }));
-      for (const remaining of [304, 303]) {
-        const { limiter, fetch } = site.startIsolate();
-        expect((await fetch("/", { ip: "203.0.113.66" })).status).toBe(429);
-        expect(await limiter.limit("login", "eve")).toMatchObject({ success: false });
-        expect(await limiter.topUp(...purchase)).toMatchObject({ duplicate: true });
-        expect(await limiter.limit("api", "ann")).toMatchObject({ remaining });
-        expect(await limiter.limit("api", "bob")).toMatchObject({ limit: 7 });
-        await site.advance(MINUTE);
-        await site.redeploy();
-      }
-      const { blocks } = await site.startIsolate().limiter.listBlocks({ rule: "pages" });
-      expect(blocks).toMatchObject([{ reason: "scraper" }]);
     },
-  );
+  });
+
+  for (const remaining of [304, 303]) {
+    const { limiter, fetch } = site.startIsolate();
+    expect((await fetch("/", { ip: "203.0.113.66" })).status).toBe(429);
+    expect(await limiter.limit("login", "eve")).toMatchObject({ success: false });
+    expect(await limiter.topUp(...purchase)).toMatchObject({ duplicate: true });
+    expect(await limiter.limit("api", "ann")).toMatchObject({ remaining });
+    expect(await limiter.limit("api", "bob")).toMatchObject({ limit: 7 });
+    await site.advance(MINUTE);
+    await site.redeploy();
+  }
+  const { blocks } = await site.startIsolate().limiter.listBlocks({ rule: "pages" });
+  expect(blocks).toMatchObject([{ reason: "scraper" }]);
 });

@@ -1,4 +1,4 @@
-/** Version 0.10.0 stores one end for a client's manual and automatic bans. */
+/** A client's manual and automatic bans through an upgrade and a rollback. */
 import { describe, expect, it } from "vitest";
 import { PREVIOUS } from "../../previous-release.ts";
 import { deploy, HOUR, MINUTE } from "../support/deployment.ts";
@@ -18,7 +18,7 @@ async function startWithAutomaticBan(source: string | undefined) {
   return { site, code, isAllowedAfter };
 }
 
-describe.skipIf(PREVIOUS === undefined)("beside version 0.10.0", () => {
+describe.skipIf(PREVIOUS === undefined)("beside version 0.11.0", () => {
   it("a rollback keeps a client with both kinds of ban banned until the later end", async () => {
     const { site, code, isAllowedAfter } = await startWithAutomaticBan(undefined);
     await code("block", "login", "ann", "12h");

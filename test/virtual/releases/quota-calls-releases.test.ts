@@ -1,4 +1,4 @@
-/** Charges, reservations under several rules and unlimited quotas beside version 0.10.0, and after a rollback to it. */
+/** Charges, reservations under several rules and unlimited quotas beside version 0.11.0, and after a rollback to it. */
 import { describe, expect, it } from "vitest";
 import { PREVIOUS } from "../../previous-release.ts";
 import { DAY, deploy, MINUTE, type Rules } from "../support/deployment.ts";
@@ -6,7 +6,6 @@ import { ADMIN_TOKEN, createFrontEnds } from "../support/front-ends.ts";
 
 const api = { match: { path: "/**" }, limit: 100, window: "month", usage: true } as const;
 const rules: Rules = { api, tokens: { limit: 1_000, window: "month" } };
-const OTHER_RELEASE = { code: "unavailable", message: expect.stringContaining("runs another release") };
 
 async function start(source?: typeof PREVIOUS, ownRules = rules) {
   const site = await deploy({ rules: ownRules, source, env: { ADMIN_TOKEN } });
@@ -17,25 +16,7 @@ async function start(source?: typeof PREVIOUS, ownRules = rules) {
   return { site, connect };
 }
 
-describe.skipIf(PREVIOUS === undefined)("beside version 0.10.0", () => {
-  it("its objects refuse a charge and an unlimited override, and both can be repeated after the upgrade", async () => {
-    const { site, connect } = await start();
-    await site.redeployObjects({ source: PREVIOUS });
-    const { code } = connect();
-    const charge = () => code("charge", "api", "ann", 30, { idempotencyKey: "job" });
-    const override = () => code("override", "api", "bob", "unlimited", "1h");
-
-    expect([await charge(), await override()]).toEqual([OTHER_RELEASE, OTHER_RELEASE]);
-    expect(await code("peek", "api", "ann")).toMatchObject({ remaining: 100 });
-    expect(await code("peek", "api", "bob")).toMatchObject({ limit: 100 });
-
-    await site.redeployObjects();
-    expect([await charge(), await override()]).toMatchObject([
-      { used: 30, duplicate: false },
-      { unlimited: true },
-    ]);
-  });
-
+describe.skipIf(PREVIOUS === undefined)("beside version 0.11.0", () => {
   it("its objects count an unlimited plan, and a reservation under two rules", async () => {
     const { site, connect } = await start(undefined, {
       ...rules,
@@ -53,51 +34,21 @@ describe.skipIf(PREVIOUS === undefined)("beside version 0.10.0", () => {
     expect(await code("peek", "tokens", "ann")).toMatchObject({ used: 10 });
   });
 
-  it("its Worker refuses the new calls, and the receipt of a reservation under two rules", async () => {
-    const { site, connect } = await start();
-    const { receipt } = await connect().code("reserveAll", { api: "ann", tokens: "ann" });
-    await site.redeployWorkers({ source: PREVIOUS });
-    const { client, code } = connect();
-    const all = ["api", "tokens"].map((rule) => ({ rule, key: "ann" }));
+  it.each(["redeployWorkers", "redeployObjects"] as const)(
+    "%s: a charge applies once, and a receipt under two rules settles",
+    async (method) => {
+      const { site, connect } = await start();
+      const charge = () => connect().code("charge", "api", "ann", 30, { idempotencyKey: "job" });
+      await charge();
+      const { receipt } = await connect().code("reserveAll", { api: "ann", tokens: "ann" });
 
-    const outcomes = [
-      await client.charge({ rule: "api", key: "ann", cost: 5 }),
-      await client.acquire({ all }),
-      await client.settle(receipt, { tokens: 5 }),
-      await client.override("api", "ann", "unlimited", 60),
-    ];
-
-    expect(outcomes).toMatchObject(Array(4).fill({ kind: "failed", reason: "bad-request" }));
-    expect(await code("settle", receipt, 5)).toMatchObject({ code: "invalid-argument" });
-    expect(await code("peek", "api", "ann")).toMatchObject({ limit: 100, remaining: 99 });
-  });
-
-  it("its limiter Worker refuses the new methods of connectLimiter", async () => {
-    const { site } = await start(PREVIOUS);
-    const served = site.startIsolate("LHR", {
-      worker: ({ createLimiter, load, env }) =>
-        new (load("service").serveLimiter(createLimiter({ rules })))(
-          { waitUntil() {} } as never,
-          env as never,
-        ),
-    });
-    await site.redeployWorkers({ source: undefined });
-    const exchange = (...args: unknown[]) => served.run((entrypoint) => Object(entrypoint).exchange(...args));
-    const application = site.startIsolate("LHR", {
-      worker: ({ load }) => ({ limiter: load("service").connectLimiter({ env: { LIMITER: { exchange } } }) }),
-    });
-    const { code } = createFrontEnds(() => application as never);
-
-    expect([
-      await code("charge", "api", "ann", 5),
-      await code("reserveAll", { api: "ann" }),
-      await code("override", "api", "ann", "unlimited", "1h"),
-    ]).toMatchObject([
-      { message: `the limiter's Worker has no method "charge"` },
-      { message: `the limiter's Worker has no method "reserveAll"` },
-      { message: expect.stringMatching(/^limit: expected a number/) },
-    ]);
-  });
+      await site[method]({ source: PREVIOUS });
+      const { code } = connect();
+      expect(await charge()).toMatchObject({ duplicate: true, used: 31 });
+      await code("settle", receipt, { tokens: 5 });
+      expect(await code("peek", "tokens", "ann")).toMatchObject({ used: 5 });
+    },
+  );
 
   it("a rollback keeps charges, credits, usage and an unlimited override, and the keys outlast it", async () => {
     const { site, connect } = await start();

@@ -23,6 +23,7 @@ export const COMMITS = {
   "0.4.0": "3267817b",
   "0.5.0": "cab5ddee",
   "0.8.0": "349987ae",
+  "0.10.0": "cd78ee84",
 } as const;
 
 type Site = Deployment<unknown>;

@@ -1,4 +1,4 @@
-/** Version 0.10.0 decodes the messages of the current code, and the current code decodes what it encodes. */
+/** Version 0.11.0 decodes the messages of the current code, and the current code decodes what it encodes. */
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { PREVIOUS } from "../../../previous-release.ts";
@@ -14,7 +14,7 @@ import {
 describe.skipIf(PREVIOUS === undefined).each([
   ["from", previous, current],
   ["to", current, previous],
-])("%s version 0.10.0", (_direction, from, to) => {
+])("%s version 0.11.0", (_direction, from, to) => {
   it("lease requests and their replies are decoded unchanged", async () => {
     await fc.assert(
       fc.property(fc.array(fc.tuple(leaseRequest, leaseReply), { maxLength: 4 }), (pairs) => {
@@ -29,11 +29,9 @@ describe.skipIf(PREVIOUS === undefined).each([
   it("announcements are decoded unchanged, alone and in a hub's feed", async () => {
     await fc.assert(
       fc.property(fc.array(announcement, { maxLength: 4 }), (news) => {
-        // Version 0.10.0 drops `isSurvey`, which only saves the dashboard a read.
-        const known = to === previous ? news.map(({ isSurvey: _, ...fields }) => fields) : news;
-        expect(to.decodeAnnouncements(from.encodeAnnouncements(news))).toMatchObject({ value: known });
+        expect(to.decodeAnnouncements(from.encodeAnnouncements(news))).toMatchObject({ value: news });
         const frame = { feed: "f", after: 1, upTo: 2, news };
-        expect(to.decodeFeed(from.encodeFeed(frame))).toMatchObject({ value: { ...frame, news: known } });
+        expect(to.decodeFeed(from.encodeFeed(frame))).toMatchObject({ value: frame });
       }),
     );
   });

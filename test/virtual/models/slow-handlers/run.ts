@@ -11,7 +11,7 @@ export interface Scenario {
   readonly isRemote: boolean;
   /** A deployment resets the objects, and lets running requests finish. */
   readonly event: "none" | "disconnects" | "evictions" | "deployment";
-  /** The source of version 0.10.0, which the isolates run, or the objects until a deployment. */
+  /** The source of version 0.11.0, which the isolates run, or the objects until a deployment. */
   readonly oldIsolates?: string | undefined;
   readonly oldObjects?: string | undefined;
 }

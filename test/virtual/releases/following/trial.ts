@@ -77,7 +77,6 @@ export class Trial {
       secret: drawBelow(random, 2),
       pin: undefined,
     };
-    // Only the hubs of `onecount` record secrets under version 0.10.0.
     const entry = random() < 0.5 ? "core" : "index";
     const objects = ({ load }: Scope) => ({ KeyOwner: load(entry).KeyOwner });
     return new Trial(await deploy({ seed, worker, objects, ...toOptions(first) }), random, first);
@@ -145,11 +144,9 @@ export class Trial {
     return result;
   }
 
-  /** True if a version can reach all entries. Hubs of version 0.10.0 name no other rule ids. */
-  #seesAll({ source, secret, pin }: Version): boolean {
-    const isUnedited = this.#history.every(({ shape }) => shape === this.#latest.shape);
-    const hasLatest = this.#history.every((other) => other.secret <= secret && (pin || !other.pin));
-    return source === undefined && hasLatest && (!this.#hasOldObjects || isUnedited);
+  /** True if a version can reach all entries. */
+  #seesAll({ secret, pin }: Version): boolean {
+    return this.#history.every((other) => other.secret <= secret && (pin || !other.pin));
   }
 
   async #request(customer: Customer): Promise<void> {
@@ -258,7 +255,7 @@ export class Trial {
 
   async #changeObjects(): Promise<void> {
     this.#hasOldObjects = !this.#hasOldObjects;
-    this.#steps.push(`objects of ${this.#hasOldObjects ? "0.10.0" : "today"}`);
+    this.#steps.push(`objects of ${this.#hasOldObjects ? "0.11.0" : "today"}`);
     await this.#site.advance(2 * SECOND);
     await this.#site.redeployObjects({ source: this.#hasOldObjects ? PREVIOUS : undefined });
     await this.#settle();
