@@ -177,6 +177,8 @@ export type Usage =
       readonly usage: readonly Used[];
       readonly differs: readonly string[] | null;
       readonly pending?: number;
+      /** Present if the rule had too many clients, so that a client's usage may be too low. */
+      readonly incomplete?: string;
     }
   | Failed;
 

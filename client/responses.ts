@@ -175,7 +175,7 @@ const readOptionalAmounts = ({
 });
 
 export function parseUsage(body: unknown): Usage {
-  const { usage, differs, pending } = isObject(body) ? body : {};
+  const { usage, differs, pending, incomplete } = isObject(body) ? body : {};
   if (!Array.isArray(usage) || !usage.every(isUsed)) {
     return createFailure("server", "the response has no usage report");
   }
@@ -185,6 +185,7 @@ export function parseUsage(body: unknown): Usage {
     usage: rows,
     differs: Array.isArray(differs) ? differs.map(String) : null,
     ...(typeof pending === "number" && { pending }),
+    ...(typeof incomplete === "string" && { incomplete }),
   };
 }
 

@@ -31,11 +31,12 @@ const reportSchema = v.object({
   to: v.string(),
   differs: v.nullable(v.array(v.string())),
   pending: v.optional(v.number()),
+  incomplete: v.optional(v.string()),
   usage: v.array(v.object({ key: v.string(), from: v.string(), allowed: v.number(), rejected: v.number() })),
 });
 type Report = v.InferOutput<typeof reportSchema>;
 
-function formatReport({ from, to, differs, pending, usage }: Report): readonly string[] {
+function formatReport({ from, to, differs, pending, incomplete, usage }: Report): readonly string[] {
   const sum = (field: "allowed" | "rejected"): string =>
     formatNumber(usage.reduce((total, row) => total + row[field], 0));
   const table = formatRows(usage, {
@@ -55,6 +56,7 @@ function formatReport({ from, to, differs, pending, usage }: Report): readonly s
           `Warning: the latest usage of ${formatNumber(pending)} of the clients may be missing. Run the command again.`,
         ]
       : []),
+    ...(incomplete === undefined ? [] : [`Warning: ${incomplete}.`]),
     ...(differs?.length
       ? [`Warning: the two collectors disagree on these periods: ${differs.join(", ")}.`]
       : []),

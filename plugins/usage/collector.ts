@@ -29,10 +29,10 @@ const JOURNAL_MAX = 1_000;
  */
 const LEDGER_MAX = 100_000;
 /**
- * Above this number of clients in a day, new clients share one counter. Otherwise made-up keys could fill the
+ * Once the table has this many clients of a day, new clients share one counter. Otherwise made-up keys could fill the
  * storage.
  */
-const NEW_CLIENTS_MAX = 60_000;
+const NEW_CLIENTS_MAX = 1_000_000;
 /** The maximum length of a row, in characters. The platform's limit is 2 MB. */
 const ROW_LENGTH_MAX = 500_000;
 /** The maximum number of sources in one row of `usage_state`. */
@@ -49,6 +49,7 @@ interface CollectorState {
 
 export class Collector {
   readonly #database: Database;
+  readonly #onOverflow: ((day: number) => void) | undefined;
   #state: CollectorState | undefined;
   /** The numbers of the last journal row that was flushed to the table, and of the last one received. */
   #lastFlushed = 0;
@@ -61,8 +62,10 @@ export class Collector {
   /** The latest hour with usage that is not in the table. */
   #latestHour = 0;
 
-  constructor(database: Database) {
+  /** @param onOverflow is called once for each day that gets a row for OTHERS */
+  constructor(database: Database, onOverflow?: (day: number) => void) {
     this.#database = database;
+    this.#onOverflow = onOverflow;
   }
 
   #open(): CollectorState {
@@ -98,7 +101,7 @@ export class Collector {
     }
     this.#state = {
       ledger,
-      days: new UsageDays(this.#database, Number(state.get("summed") ?? 0)),
+      days: new UsageDays(this.#database, Number(state.get("summed") ?? 0), this.#onOverflow),
       holders: new UsageHolders(this.#database),
       finalUsage: new FinalUsageTable(this.#database),
     };
@@ -142,14 +145,15 @@ export class Collector {
 
   /** Stores a snapshot of an owner, and counts the usage that is new in it. */
   ingestHeld(snapshot: HeldUsage): void {
-    const { days, holders } = this.#open();
+    const state = this.#open();
+    const { days, holders } = state;
     const costs = holders.store(snapshot);
     if (costs.size === 0) {
       return;
     }
     const { key, label } = snapshot;
     const day = Math.floor(Math.max(...costs.keys()) / 24);
-    const hasOwnRow = days.findKnownClients(day, [key]).size > 0 || days.countClients(day) < NEW_CLIENTS_MAX;
+    const hasOwnRow = isKnown(state, day, key) || days.countClients(day) < NEW_CLIENTS_MAX;
     days.addForClient(hasOwnRow ? key : OTHERS, hasOwnRow ? label : null, costs);
   }
 
@@ -266,6 +270,14 @@ export class Collector {
     return days.read(query, ledger.pending);
   }
 
+  /** True if some usage of the query's client may be in the row of OTHERS. */
+  mayLackUsage({ key, ...range }: UsageQuery): boolean {
+    return (
+      key !== undefined &&
+      this.read({ ...range, by: "day", key: OTHERS }).some(([, at]) => !isKnown(this.#open(), at / 24, key))
+    );
+  }
+
   readChecksums(query: UsageQuery): HourChecksums {
     const { ledger, days } = this.#open();
     return days.readChecksums(query, ledger.pending);
@@ -278,22 +290,17 @@ export class Collector {
   }
 }
 
+/** A known client keeps its own row on a day that has too many clients. */
+const isKnown = ({ ledger, days }: CollectorState, day: number, key: string): boolean =>
+  days.isKnown(day, key) || ledger.has(day, key);
+
 /** Merges the clients above NEW_CLIENTS_MAX into one shared row, before anything is stored. */
-function capNewClients(part: UsagePart, { ledger, days }: CollectorState): UsagePart {
+function capNewClients(part: UsagePart, state: CollectorState): UsagePart {
   const day = Math.floor(part.hour / 24);
-  let capacity = NEW_CLIENTS_MAX - days.countClients(day) - ledger.size;
-  if (part.rows.length <= capacity) {
-    return part;
-  }
-  const isInLedger = (key: string): boolean => ledger.has(part.hour, key);
-  const known = days.findKnownClients(
-    day,
-    part.rows.flatMap(([key]) => (isInLedger(key) ? [] : [key])),
-  );
-  return {
-    ...part,
-    rows: foldIntoOthers(part.rows, (key) => isInLedger(key) || known.has(key) || capacity-- > 0),
-  };
+  // Only the table counts, because it does not shrink. So no client has its own row for just a part of a day.
+  return state.days.countClients(day) < NEW_CLIENTS_MAX
+    ? part
+    : { ...part, rows: foldIntoOthers(part.rows, (key) => isKnown(state, day, key)) };
 }
 
 /**

@@ -29,5 +29,7 @@ export interface UsageReport<By = "hour" | "day" | "month" | "period"> {
    * report fetches that usage for up to 500 clients, so repeat it for a past range until the field is gone.
    */
   readonly pending?: number;
+  /** Present if the rule had too many clients, so that a client's usage may be too low. The wording can change. */
+  readonly incomplete?: string;
   readonly usage: readonly ClientUsage[];
 }

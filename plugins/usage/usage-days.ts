@@ -11,6 +11,7 @@ import {
 } from "../../coordinator/plugin-data/usage-tables.ts";
 import type { Database } from "./database.ts";
 import { type HourlyUsage, isHourExpired } from "./logic/ledger.ts";
+import { OTHERS } from "./logic/others.ts";
 import { USAGE_RESULT_ROWS_MAX } from "./logic/parts.ts";
 import type { HourChecksums, UsageQuery, UsageResultRow } from "./logic/usage-query.ts";
 import { addToChecksums, UsageChecksums } from "./usage-checksums.ts";
@@ -21,18 +22,22 @@ import { getPeriodStart } from "./utc-periods.ts";
 const HOURS_PER_DAY = 24;
 /** A client counts as known if it was active within this many days, today included. */
 const KNOWN_DAYS = 8;
-/** The maximum number of clients read for a single period, in order to find the top clients of a month. */
-const SCANNED_CLIENTS_MAX = 3 * USAGE_RESULT_ROWS_MAX;
+/** While a period is added up, only its top clients stay in memory once it has more than this many. */
+const SCANNED_CLIENTS_MAX = 2 * USAGE_RESULT_ROWS_MAX;
+/** Above this size, the oldest days lose their clients' own rows. At 10 GB, an object could store no new usage. */
+const DATABASE_BYTES_MAX = 9_000_000_000;
 
-/** Adds one hour of a client's usage to its day. Parameters: day, key, label, admitted, denied, hour. */
-const UPSERT_HOUR = `INSERT INTO usage VALUES (?1, ?2, ?3, ?4, ?5, json_object(?6, json_array(?4, ?5))) ON CONFLICT DO UPDATE SET label = COALESCE(?3, label), admitted = admitted + ?4, denied = denied + ?5, hours = json_set(hours, '$."' || ?6 || '"', json_array(COALESCE(hours -> ?6 ->> 0, 0) + ?4, COALESCE(hours -> ?6 ->> 1, 0) + ?5))`;
+/**
+ * Adds one hour of a client's usage to its day. Parameters: day, key, label, admitted, denied, hour. Only a new row has
+ * just this usage.
+ */
+const UPSERT_HOUR = `INSERT INTO usage VALUES (?1, ?2, ?3, ?4, ?5, json_object(?6, json_array(?4, ?5))) ON CONFLICT DO UPDATE SET label = COALESCE(?3, label), admitted = admitted + ?4, denied = denied + ?5, hours = json_set(hours, '$."' || ?6 || '"', json_array(COALESCE(hours -> ?6 ->> 0, 0) + ?4, COALESCE(hours -> ?6 ->> 1, 0) + ?5)) RETURNING admitted = ?4 AND denied = ?5 AS isNew`;
 
 /** Adds allowed cost to a client's day. Parameters: day, key, label, admitted, all hours. */
 const UPSERT_DAY =
   "INSERT INTO usage VALUES (?1, ?2, ?3, ?4, 0, ?5) ON CONFLICT DO UPDATE SET label = COALESCE(?3, label), admitted = admitted + ?4, hours = ?5";
 
 type Row = Record<string, unknown>;
-type HourlySum = readonly [hour: number, sum: ClientUsageSum];
 
 export class UsageDays {
   readonly #database: Database;
@@ -40,10 +45,13 @@ export class UsageDays {
   readonly #checksums: UsageChecksums;
   /** The first day that is not part of its month's sums. */
   #firstUnsummedDay: number;
-  #size: { readonly day: number; readonly clients: number } | undefined;
+  /** The results of `countClients`, by day. Counting reads all rows of a day. */
+  readonly #sizes = new Map<number, number>();
+  readonly #onOverflow: ((day: number) => void) | undefined;
 
   /** @param firstUnsummedDay the last result of `compact`, or 0 if there is none */
-  constructor(database: Database, firstUnsummedDay: number) {
+  constructor(database: Database, firstUnsummedDay: number, onOverflow?: (day: number) => void) {
+    this.#onOverflow = onOverflow;
     this.#database = database;
     this.#firstUnsummedDay = firstUnsummedDay;
     database.exec(
@@ -55,33 +63,38 @@ export class UsageDays {
 
   /** The number of clients with usage on a day. */
   countClients(day: number): number {
-    if (this.#size?.day !== day) {
+    if (!this.#sizes.has(day)) {
       const [row] = this.#database.exec("SELECT COUNT(*) AS clients FROM usage WHERE day = ?", day);
-      this.#size = { day, clients: Number(row?.clients) };
+      this.#sizes.set(day, Number(row?.clients));
     }
-    return this.#size.clients;
+    return this.#sizes.get(day) as number;
   }
 
-  /** The given clients that were active on this day or in the week before. */
-  findKnownClients(day: number, keys: readonly string[]): ReadonlySet<string> {
-    const days = listLastDays(day, KNOWN_DAYS);
-    const query = `SELECT value FROM json_each(?) AS asked WHERE EXISTS (SELECT 1 FROM usage WHERE day IN (${days}) AND key = asked.value)`;
-    const rows = [...this.#database.exec(query, JSON.stringify(keys))];
-    return new Set(rows.map(({ value }) => String(value)));
+  #countNewRow(day: number, key: string): void {
+    const size = this.#sizes.get(day);
+    if (size !== undefined) {
+      this.#sizes.set(day, size + 1);
+    }
+    if (key === OTHERS) {
+      this.#onOverflow?.(day);
+    }
+  }
+
+  /** True if a client was active on this day or in the week before. */
+  isKnown(day: number, key: string): boolean {
+    const query = `SELECT 1 FROM usage WHERE day IN (${listLastDays(day, KNOWN_DAYS)}) AND key = ? LIMIT 1`;
+    return [...this.#database.exec(query, key)].length > 0;
   }
 
   add(usage: Iterable<HourlyUsage>): void {
-    this.#size = undefined;
     for (const { hour, key, label = null, admitted, denied } of usage) {
-      this.#database.exec(
-        UPSERT_HOUR,
-        Math.floor(hour / HOURS_PER_DAY),
-        key,
-        label,
-        admitted,
-        denied,
-        String(hour % HOURS_PER_DAY),
-      );
+      const day = Math.floor(hour / HOURS_PER_DAY);
+      const [row] = [
+        ...this.#database.exec(UPSERT_HOUR, day, key, label, admitted, denied, String(hour % HOURS_PER_DAY)),
+      ];
+      if (row?.isNew) {
+        this.#countNewRow(day, key);
+      }
     }
   }
 
@@ -93,8 +106,8 @@ export class UsageDays {
     const toDay = (hour: number): number => Math.floor(hour / HOURS_PER_DAY);
     for (const day of new Set(Array.from(costs.keys(), toDay))) {
       const [row] = this.#database.exec("SELECT hours FROM usage WHERE day = ? AND key = ?", day, key);
-      if (row === undefined && this.#size?.day === day) {
-        this.#size = { day, clients: this.#size.clients + 1 };
+      if (row === undefined) {
+        this.#countNewRow(day, key);
       }
       const hours: Record<number, readonly [number, number]> = JSON.parse(String(row?.hours ?? "{}"));
       let total = 0;
@@ -133,13 +146,30 @@ export class UsageDays {
     const days = "SELECT DISTINCT day FROM usage WHERE day >= ? AND day < ? ORDER BY day";
     for (const { day } of [...this.#database.exec(days, this.#firstUnsummedDay, firstOpenDay)]) {
       this.#checksums.load(Number(day));
-      this.#months.add(
-        getPeriodStart(Number(day) * HOURS_PER_DAY, "month"),
-        this.#readDay(Number(day), undefined),
-      );
+      for (const rows of splitRows(this.#selectDay(Number(day), undefined))) {
+        this.#months.add(getPeriodStart(Number(day) * HOURS_PER_DAY, "month"), rows.map(parseSum));
+      }
     }
     this.#firstUnsummedDay = Math.max(this.#firstUnsummedDay, firstOpenDay);
+
+    if ((this.#database.databaseSize ?? 0) > DATABASE_BYTES_MAX) {
+      this.#foldOldestDay();
+    }
     return this.#firstUnsummedDay;
+  }
+
+  /** Replaces the rows of the oldest completed day with their sum, so that a report can tell that they are missing. */
+  #foldOldestDay(): void {
+    const oldest = "SELECT day FROM usage WHERE day < ? AND key <> ? ORDER BY day LIMIT 1";
+    for (const row of [...this.#database.exec(oldest, this.#firstUnsummedDay, OTHERS)]) {
+      const day = Number(row.day);
+      const query =
+        "SELECT ?2 AS key, 24 * day + hour.key AS hour, TOTAL(hour.value ->> 0) AS admitted, TOTAL(hour.value ->> 1) AS denied FROM usage, json_each(hours) AS hour WHERE day = ?1 GROUP BY hour.key";
+      const hours = [...this.#database.exec(query, day, OTHERS)];
+      this.#database.exec("DELETE FROM usage WHERE day = ?", day);
+      this.#checksums.delete(day);
+      this.add(hours as unknown as readonly HourlyUsage[]);
+    }
   }
 
   /** Returns the days that were deleted. */
@@ -188,12 +218,22 @@ export class UsageDays {
     const add = (period: number, sums: readonly ClientUsageSum[]): void => {
       const before = periods.get(period) ?? [];
       const merged = mergeSums(before, sums);
-      size += merged.length - before.length;
-      periods.set(period, merged);
-      if (size > (periods.size > 1 ? USAGE_RESULT_ROWS_MAX : SCANNED_CLIENTS_MAX)) {
+      const kept = merged.length > SCANNED_CLIENTS_MAX ? keepTopClients(merged) : merged;
+      size += kept.length - before.length;
+      periods.set(period, kept);
+      if (periods.size > 1 && size > USAGE_RESULT_ROWS_MAX) {
         throw new ResultTooLargeError();
       }
     };
+    /** @param rows sorted by key. A row without `hour` belongs to the hour `at`. */
+    const addRows = (rows: Iterable<Row>, at: number): void => {
+      for (const batch of splitRows(rows)) {
+        for (const [hour, group] of Map.groupBy(batch, (row) => Number(row.hour ?? at))) {
+          add(getPeriodStart(hour, by), group.map(parseSum));
+        }
+      }
+    };
+
     for (let at = from; at < to;) {
       // For a single client, reading its days is faster than reading the month of all clients.
       const month = by === "month" && key === undefined ? this.#readMonth(at, to) : undefined;
@@ -202,20 +242,16 @@ export class UsageDays {
       if (month !== undefined) {
         add(at, month.sums);
       } else if (by !== "hour" && end - at === HOURS_PER_DAY) {
-        add(getPeriodStart(at, by), this.#readDay(day, key));
+        addRows(this.#selectDay(day, key), at);
       } else {
-        for (const [hour, sums] of groupByHour(this.#readHours(day, key, at, end, by))) {
-          add(getPeriodStart(hour, by), sums);
-        }
+        addRows(this.#selectHours(day, key, at, end, by), at);
       }
       at = end;
     }
     const matchesQuery = (used: HourlyUsage): boolean =>
       used.hour >= from && used.hour < to && (key === undefined || key === used.key);
     const sorted = [...unflushed].filter(matchesQuery).sort((a, b) => (a.key < b.key ? -1 : 1));
-    for (const [hour, sums] of groupByHour(sorted.map((used) => [used.hour, toSum(used)]))) {
-      add(getPeriodStart(hour, by), sums);
-    }
+    addRows(sorted, from);
     return [...periods]
       .map(([at, sums]) => [at, keepTopClients(sums)] as const)
       .sort(([a], [b]) => a - b)
@@ -236,68 +272,48 @@ export class UsageDays {
     return sums && { sums, end };
   }
 
-  /**
-   * Returns a day's sums, sorted by key. Reads one row more than the limit, so that `read` can detect an
-   * overflow.
-   */
-  #readDay(day: number, key: string | undefined): readonly ClientUsageSum[] {
+  /** Returns a day's sums, sorted by key. */
+  #selectDay(day: number, key: string | undefined): Iterable<Row> {
     const select = "SELECT key, label, admitted, denied FROM usage WHERE day = ?";
-    const rows =
-      key === undefined
-        ? this.#database.exec(`${select} ORDER BY key LIMIT ${USAGE_RESULT_ROWS_MAX + 1}`, day)
-        : this.#database.exec(`${select} AND key = ?`, day, key);
-    return Array.from(rows, parseSum);
+    return key === undefined
+      ? this.#database.exec(`${select} ORDER BY key`, day)
+      : this.#database.exec(`${select} AND key = ?`, day, key);
   }
 
   /**
-   * Returns the usage between two hours of one day. It is split by hour if `by` is "hour", and otherwise
-   * totalled under the first hour.
+   * Returns the usage between two hours of one day. It is split by hour only if `by` is "hour".
    */
-  #readHours(
+  #selectHours(
     day: number,
     key: string | undefined,
     from: number,
     to: number,
     by: UsageQuery["by"],
-  ): readonly HourlySum[] {
+  ): Iterable<Row> {
     const isHourly = by === "hour";
-    const rows = this.#database.exec(
-      `SELECT usage.key, label, ${isHourly ? "hour.key" : from % HOURS_PER_DAY} AS hour, SUM(hour.value ->> 0) AS admitted, SUM(hour.value ->> 1) AS denied FROM usage, json_each(hours) AS hour WHERE day = ? AND hour.key + 0 >= ? AND hour.key + 0 < ?${key === undefined ? "" : " AND usage.key = ?"} GROUP BY usage.key${isHourly ? ", hour.key" : ""} ORDER BY usage.key LIMIT ${USAGE_RESULT_ROWS_MAX + 1}`,
+    return this.#database.exec(
+      `SELECT usage.key, label, ${isHourly ? "24 * day + hour.key" : from} AS hour, SUM(hour.value ->> 0) AS admitted, SUM(hour.value ->> 1) AS denied FROM usage, json_each(hours) AS hour WHERE day = ? AND hour.key + 0 >= ? AND hour.key + 0 < ?${key === undefined ? "" : " AND usage.key = ?"} GROUP BY usage.key${isHourly ? ", hour.key" : ""} ORDER BY usage.key`,
       ...[day, from - day * HOURS_PER_DAY, to - day * HOURS_PER_DAY],
       ...(key === undefined ? [] : [key]),
     );
-    return Array.from(rows, (row) => [day * HOURS_PER_DAY + Number(row.hour), parseSum(row)]);
   }
 }
 
-const toSum = ({ key, admitted, denied, label }: HourlyUsage): ClientUsageSum => [
-  key,
-  admitted,
-  denied,
-  label ?? null,
-];
-
-function groupByHour(hourlySums: readonly HourlySum[]): ReadonlyMap<number, readonly ClientUsageSum[]> {
-  const hours = new Map<number, ClientUsageSum[]>();
-  for (const [hour, sum] of hourlySums) {
-    const sums = hours.get(hour);
-    if (sums === undefined) {
-      hours.set(hour, [sum]);
-    } else {
-      sums.push(sum);
+/** Splits rows into batches that fit into memory. */
+function* splitRows(rows: Iterable<Row>): Iterable<readonly Row[]> {
+  let batch: Row[] = [];
+  for (const row of rows) {
+    if (batch.length === USAGE_RESULT_ROWS_MAX) {
+      yield batch;
+      batch = [];
     }
+    batch.push(row);
   }
-  return hours;
+  yield batch;
 }
 
-const parseSum = (row: Row): ClientUsageSum => [
-  String(row.key),
-  Number(row.admitted),
-  Number(row.denied),
-  parseLabel(row),
-];
-
-const parseLabel = ({ label }: Row): string | null => (label === null ? null : String(label));
+const parseSum = ({ key, admitted, denied, label = null }: Row): ClientUsageSum =>
+  [key, admitted, denied, label] as ClientUsageSum;
 
 /** The first hour of the next month. */
 function getNextMonthStart(hour: number): number {

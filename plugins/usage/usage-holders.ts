@@ -18,16 +18,19 @@ export class UsageHolders {
   }
 
   /**
-   * Lists the owners whose last snapshot was taken before a time, oldest first.
+   * Counts the owners whose last snapshot was taken before a time, and lists the oldest `max` of them.
    * @param key defaults to all clients
    */
-  listBefore(time: number, key: string | undefined): readonly Holder[] {
-    const select = "SELECT key, account, owner, version FROM usage_holders WHERE at < ?";
-    const rows =
-      key === undefined
-        ? this.#database.exec(`${select} ORDER BY at`, time)
-        : this.#database.exec(`${select} AND key = ?`, time, key);
-    return [...rows] as unknown as readonly Holder[];
+  listBefore(time: number, key: string | undefined, max: number): [count: number, oldest: readonly Holder[]] {
+    const select = (columns: string, order = "") => [
+      ...this.#database.exec(
+        `SELECT ${columns} FROM usage_holders WHERE at < ? ${key === undefined ? "" : "AND key = ?"} ${order}`,
+        ...(key === undefined ? [time] : [time, key]),
+      ),
+    ];
+    const oldest = select("key, account, owner, version", `ORDER BY at LIMIT ${max}`);
+    const count = oldest.length < max ? oldest.length : Number(select("COUNT(*) AS count")[0]?.count);
+    return [count, oldest as unknown as readonly Holder[]];
   }
 
   /** Returns the version of an owner's last snapshot, or `undefined` if the owner holds nothing. */

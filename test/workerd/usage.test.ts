@@ -68,3 +68,44 @@ it("a report by day adds up the hours that only one collector has", async () => 
   const report = await fetchUsageReport(env as never, "missed", { from, to: from + 24, by: "day" });
   expect(report).toMatchObject({ usage: [{ allowed: 200 }], differs: [report.from] });
 });
+
+it("a collector that is almost full gives up the clients of its oldest day, and reports say so", async () => {
+  const from = (Math.floor(Date.now() / HOUR_MS / 24) - 9) * 24;
+  await runInDurableObject(env.KEY_OWNER.getByName("usage:a:full"), (_object, { storage: { sql } }) => {
+    const database = { exec: sql.exec.bind(sql), databaseSize: sql.databaseSize };
+    const overflows: number[] = [];
+    const collector = new Collector(database, (day) => overflows.push(24 * day));
+    const rows = [
+      ["k1", 100, 1],
+      ["k2", 10, 0],
+    ] as const;
+    for (const [index, hour] of [from, from + 1, from + 24].entries()) {
+      collector.ingest([{ source: "a", seq: index + 1, hour, rows }], hour);
+    }
+    const listLacking = () =>
+      [from, from + 24].map((at) => collector.mayLackUsage({ from: at, to: at + 24, by: "hour", key: "k1" }));
+    collector.flush(from + 9 * 24);
+    expect(listLacking()).toEqual([false, false]);
+
+    database.databaseSize = 9_100_000_000;
+    collector.flush(from + 9 * 24);
+    expect(listLacking()).toEqual([true, false]);
+    expect(overflows).toEqual([from]);
+    expect(collector.read({ from, to: from + 48, by: "day" })).toEqual([
+      ["others", from, 220, 2, null],
+      ["k1", from + 24, 100, 1, null],
+      ["k2", from + 24, 10, 0, null],
+    ]);
+  });
+});
+
+it("a collector lists only the oldest owners that hold usage, and counts all of them", async () => {
+  await runInDurableObject(env.KEY_OWNER.getByName("usage:a:holders"), (_object, { storage }) => {
+    const collector = new Collector(storage.sql);
+    for (const at of [3, 1, 2, 9]) {
+      const names = { key: `k${at}`, label: null, owner: "owner", account: "account" };
+      collector.ingestHeld({ ...names, version: at, at, isOpen: true, entries: [] });
+    }
+    expect(collector.holders.listBefore(5, undefined, 2)).toMatchObject([3, [{ key: "k1" }, { key: "k2" }]]);
+  });
+});

@@ -63,7 +63,7 @@ export interface UsageResult {
    * Object that handles the usage is unreachable.
    */
   readonly final: boolean;
-  /** Says where usage may be missing because of an outage. `final` is then false. The wording can change. */
+  /** Says where usage may be missing because of an outage, or of over a million clients in a day. `final` is then false. The wording can change. */
   readonly incomplete?: string;
   /**
    * Only with `by`: the `start`, `end`, `allowed` and `rejected` of each interval that has begun, in order. An interval

@@ -4,6 +4,7 @@ import { quote } from "../../../shared/quote.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { epochMs } from "../../../shared/time.ts";
 import { BadRequest } from "../../../worker/engine/errors.ts";
+import { TOO_MANY_CLIENTS } from "../../usage/logic/others.ts";
 import { HOUR_MS, toEpochHour, USAGE_RESULT_ROWS_MAX } from "../../usage/logic/parts.ts";
 import {
   fetchRangeUsage,
@@ -54,6 +55,7 @@ async function fetchUsageByPeriod(
   let usage: readonly ClientUsage[] = [];
   let differs: string[] | null = [];
   let pending = 0;
+  let isCapped = false;
   // One period at a time, so that the size is checked before the rows of all periods are in memory.
   for (const [periodStart, periodEnd] of periods) {
     const { clients, agreement, ...period } = await fetchRangeUsage(
@@ -63,6 +65,7 @@ async function fetchUsageByPeriod(
       periodEnd,
     );
     pending = Math.max(pending, period.pending);
+    isCapped ||= period.isCapped;
     usage = usage.concat(clients);
     if (usage.length > USAGE_RESULT_ROWS_MAX) {
       throw new BadRequest(
@@ -82,6 +85,7 @@ async function fetchUsageByPeriod(
     to: formatTime(range.end),
     differs,
     ...(pending > 0 && { pending }),
+    ...(isCapped && { incomplete: TOO_MANY_CLIENTS }),
     usage,
   };
 }

@@ -70,9 +70,14 @@ export class Ledger {
     }
   }
 
-  /** True if a client has counts of that hour that are not in the final table yet. */
-  has(hour: number, key: string): boolean {
-    return this.#pending.has(`${hour} ${key}`);
+  /** True if a client has counts of that day that are not in the final table yet. */
+  has(day: number, key: string): boolean {
+    for (let hour = 24 * day; hour < 24 * (day + 1); hour += 1) {
+      if (this.#pending.has(`${hour} ${key}`)) {
+        return true;
+      }
+    }
+    return false;
   }
 
   #add(hour: number, key: string, admitted: number, denied: number, label: string | undefined): void {

@@ -7,6 +7,9 @@ import { capCount, type UsagePartRow } from "./parts.ts";
 /** The key of the aggregate row. It cannot collide with a hash. */
 export const OTHERS = "others";
 
+/** Says why a report may lack usage. */
+export const TOO_MANY_CLIENTS = 'the rule had too many clients, so some usage may be in the record "others"';
+
 /** Returns the rows of the clients that keep their own row, and one row for all others. */
 export function foldIntoOthers(
   rows: readonly UsagePartRow[],

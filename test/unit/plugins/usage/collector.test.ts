@@ -285,7 +285,7 @@ describe("random keys beyond a maximum are counted as others", () => {
           const [days] = site.all(
             "SELECT MAX(clients) AS most FROM (SELECT COUNT(*) AS clients FROM usage GROUP BY day)",
           );
-          expect(Number(days?.most)).toBeLessThan(61_000);
+          expect(Number(days?.most)).toBeLessThan(1_110_000);
           // A restarted collector reads the journal again.
           site.collector = site.restart();
         }
