@@ -4,7 +4,6 @@
  */
 import * as platform from "cloudflare:workers";
 import { type Env, type KeyOwnerObject, omitVariables, type RegionHubObject } from "../platform/env.ts";
-import { watchStartup } from "../platform/startup.ts";
 import { getTestHooks } from "../platform/test-hooks.ts";
 import { handleCall, withCallTimeout } from "./calls.ts";
 import { HUB_METHODS, OWNER_METHODS } from "./dispatch.ts";
@@ -75,7 +74,6 @@ function createObjectClass(
   ctx: DurableObjectState,
   env: Env,
 ) => platform.DurableObject<Env> {
-  watchStartup();
   return class ComposedObject extends platform.DurableObject<Env> {
     readonly #roles = new ObjectRoles(this.ctx, this.env, plugins);
 

@@ -1,5 +1,6 @@
 import type { OnecountLimiter } from "../worker/library/types.ts";
 import { Server } from "../worker/service/server.ts";
+import { checkRulesAreComplete } from "../worker/setup/startup-checks.ts";
 import { RateLimiter } from "./service-binding.ts";
 
 /**
@@ -11,6 +12,7 @@ import { RateLimiter } from "./service-binding.ts";
  * export const RateLimiter = serveLimiter(limiter);
  */
 export function serveLimiter(limiter: Pick<OnecountLimiter, "settle">): typeof RateLimiter {
+  checkRulesAreComplete();
   const server = new Server(limiter);
   return class extends RateLimiter {
     exchange(version: number, step: string, input: unknown): Promise<object> {

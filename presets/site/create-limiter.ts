@@ -2,7 +2,7 @@
 import { getTestHooks } from "../../platform/test-hooks.ts";
 import { getHotContext } from "../../platform/workers.ts";
 import { isWorkerd } from "../../testing/native.ts";
-import { isStarting } from "../../worker/engine/platform.ts";
+import { canFailDeployment } from "../../worker/engine/platform.ts";
 import { warnMisplacedOnce } from "../../worker/engine/warnings/misplaced.ts";
 import { buildLimiter } from "../../worker/library/build-limiter.ts";
 import type { createLimiter as createCoreLimiter } from "../../worker/library/create-limiter.ts";
@@ -47,7 +47,7 @@ function createSiteLimiter(options: LimiterOptions = {}): object {
   const getExisting = allBundles[GET_SITE_LIMITER];
   if (getExisting !== undefined) {
     // At startup, an error stops the deploy. Later, it would fail a visitor's request.
-    if (ownOptions !== undefined && ownOptions !== serialize(options) && isStarting()) {
+    if (ownOptions !== undefined && ownOptions !== serialize(options) && canFailDeployment()) {
       throw new LimiterError("invalid-config", `createLimiter: ${ONE_LIMITER}`);
     }
     return getExisting(options);

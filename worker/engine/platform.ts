@@ -3,7 +3,7 @@
  * `waitUntil`.
  */
 import type { WorkerExports } from "../../coordinator/objects.ts";
-import { loadWorkers, type WorkersModule } from "../../platform/workers.ts";
+import { getNativeWorkers, loadWorkers, type WorkersModule } from "../../platform/workers.ts";
 import type { WaitUntilContext } from "./owners/wait-until.ts";
 
 export interface Platform {
@@ -50,8 +50,8 @@ function createPlatform(workers: WorkersModule | undefined): Platform {
 const RECORDED_FRAMES = 10;
 
 /**
- * True while the Worker's modules are evaluated, before any request. The runtime has no flag for this, but it
- * refuses to generate random values until a handler runs.
+ * True while modules are evaluated: before any request, or when a handler imports one. The runtime has no flag for this,
+ * but it generates random values only in a handler.
  *
  * The recursion keeps the module's top level out of that error's frames. To locate such a frame, V8 would
  * compile the whole Worker again, which takes about 14 ms.
@@ -66,4 +66,20 @@ export function isStarting(frames: number = RECORDED_FRAMES): boolean {
   } catch {
     return true;
   }
+}
+
+export const hasFlag = (name: string): boolean =>
+  typeof Cloudflare === "object" && Cloudflare.compatibilityFlags?.[name] === true;
+
+/**
+ * True if an error now makes the deployment fail, and cannot fail a visitor's request. The runtime fills in the Worker's
+ * exports when the main module has ended, including any top-level `await`. So only a module that a handler imports finds them.
+ * The flag `disallow_importable_env` hides them, as it hides the variables.
+ */
+export function canFailDeployment(): boolean {
+  const workers = getNativeWorkers();
+  if (workers === undefined || !isStarting() || hasFlag("disallow_importable_env")) {
+    return false;
+  }
+  return (workers.exports as WorkerExports | undefined)?.default === undefined;
 }

@@ -3,6 +3,7 @@
 import type { Plugin } from "../engine/hooks/plugin.ts";
 import { CREATE_ROUTE, type RouteFactory } from "../http/middleware/route-factory.ts";
 import { limitHandler } from "../http/middleware/wrap-handler.ts";
+import { checkRulesAreComplete } from "../setup/startup-checks.ts";
 import { createAttempt, DECIDE_ATTEMPT, type DecideAttempt } from "./attempt.ts";
 import { decideAttempt } from "./decide-attempt.ts";
 import { Engine } from "./engine.ts";
@@ -22,7 +23,9 @@ export function buildLimiter(options: LimiterOptions = {}, preset: readonly Plug
     ...factory,
     attempt: createAttempt(decide),
     [DECIDE_ATTEMPT]: decide,
-    protect: (handler: object, ...args: unknown[]) =>
-      limitHandler(handler, createRouteMiddleware(engine, args)),
+    protect(handler: object, ...args: unknown[]) {
+      checkRulesAreComplete();
+      return limitHandler(handler, createRouteMiddleware(engine, args));
+    },
   };
 }

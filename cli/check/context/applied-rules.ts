@@ -195,7 +195,8 @@ export class AppliedRules {
         continue;
       }
       const nearest = findNearestWord(name, names);
-      const effect = use.kind === "middleware" ? "does not apply it" : "fails";
+      const effect =
+        use.kind === "middleware" ? "cannot apply it, and can stop the Worker at startup" : "fails";
       const advice =
         nearest === undefined
           ? `The limiter has ${names.map(quote).join(", ") || "no rules"}`

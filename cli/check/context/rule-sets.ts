@@ -224,7 +224,7 @@ function findUnparsedEntryProblems(
   const names = isRuleTable(entries) ? Object.keys(entries) : [];
   const isParsed = (name: string): boolean => sets.some(({ table = {} }) => Object.hasOwn(table, name));
   return findStartupProblems({}, raw)
-    .filter(({ at }) => at.length > 0 && !isParsed(names[Number(at[0])] as string))
+    .certain.filter(({ at }) => at.length > 0 && !isParsed(names[Number(at[0])] as string))
     .map((problem) => withHint({ ...problem, at: [...path, ...toConfiguredPath(entries, problem.at)] }));
 }
 

@@ -10,25 +10,32 @@ import { mergeRuleTables } from "./rule-sources.ts";
 import { applyDefaults, isRuleTable, type RuleTable } from "./rule-table.ts";
 import { extractRules } from "./rules-text.ts";
 
+export interface StartupProblems {
+  readonly certain: readonly RuleProblem[];
+  /**
+   * Missing fields and conflicts between fields, in entries for rules that are not in the limiter's code. They are no
+   * mistakes if the entry changes single fields of a limiter that is created later.
+   */
+  readonly incomplete: readonly RuleProblem[];
+}
+
 /**
- * An entry for a rule that is not in `code` may change single fields of a limiter that is created later. A missing field or
- * a conflict between fields may therefore be no mistake, and is left to the first request.
  * @param code the limiter's rules in code
  * @param variable the variable RULES, in any form
  */
-export function findStartupProblems(code: RuleTable, variable: unknown): readonly RuleProblem[] {
+export function findStartupProblems(code: RuleTable, variable: unknown): StartupProblems {
   const entries = extractRules(variable) ?? {};
   if (!isRuleTable(entries)) {
     const isEmpty = entries === "" || (typeof entries === "object" && Object.keys(entries).length === 0);
-    return isEmpty ? [] : [describeNonTable(entries)];
+    return { certain: isEmpty ? [] : [describeNonTable(entries)], incomplete: [] };
   }
 
   const others = Object.entries(entries).filter(([name]) => !Object.hasOwn(code, name));
   const parsed = parseRuleTable(Object.fromEntries(others));
-  const certain = (parsed.ok ? [] : parsed.problems).filter((problem) =>
-    isWrongInAnyRule(problem, others[problem.at[0] as number]),
+  const { certain = [], incomplete = [] } = Object.groupBy(parsed.ok ? [] : parsed.problems, (problem) =>
+    isWrongInAnyRule(problem, others[problem.at[0] as number]) ? "certain" : "incomplete",
   );
-  return [...mergeRuleTables(code, variable).problems, ...certain];
+  return { certain: [...mergeRuleTables(code, variable).problems, ...certain], incomplete };
 }
 
 /** @param entry `undefined` for a problem with all rules */

@@ -25,6 +25,15 @@ const callApi = (isolate: Isolate, route: string, body: object): Promise<Respons
     body: JSON.stringify(body),
   });
 
+/** The variables appear after startup, as they do to a limiter that a handler creates. */
+function addVariables<Started extends { readonly env: object }>(
+  isolate: Started,
+  variables: object,
+): Started {
+  Object.assign(isolate.env, variables);
+  return isolate;
+}
+
 function refuseJurisdiction(): never {
   throw new Error("this account cannot use that jurisdiction");
 }
@@ -43,11 +52,8 @@ describe.each<[string, object, string]>([
   ["KEY_SECRET is not in the Secrets Store", { KEY_SECRET: FAILING_STORE }, "KEY_SECRET"],
 ])("if %s", (_mistake, variables, problem) => {
   const start = async (env: object = {}) => {
-    const site = await deploy({
-      rules: { login: LOGIN, pay: PAY },
-      env: { ADMIN_TOKEN, ...variables, ...env },
-    });
-    return { site, isolate: site.startIsolate() };
+    const site = await deploy({ rules: { login: LOGIN, pay: PAY }, env: { ADMIN_TOKEN, ...env } });
+    return { site, isolate: addVariables(site.startIsolate(), variables) };
   };
 
   it("each isolate counts alone, at once, and calls no Durable Object", async () => {
@@ -103,13 +109,41 @@ describe.each<[string, object, string]>([
   });
 });
 
-it("while TRUSTED_PROXIES cannot be read, the clients behind a proxy are not counted as one", async () => {
-  const site = await deploy({ rules: { login: LOGIN, pay: PAY }, env: { TRUSTED_PROXIES: FAILING_STORE } });
+it.each([
+  ["cannot be read", FAILING_STORE],
+  ["has a typo in the Secrets Store", { get: async () => "192.0.2.300" }],
+  ["has a typo that shows only after startup", "192.0.2.300"],
+])(
+  "while TRUSTED_PROXIES %s, the clients behind a proxy are not counted as one",
+  async (_, TRUSTED_PROXIES) => {
+    const site = await deploy({ rules: { login: LOGIN, pay: PAY } });
+    const isolate = addVariables(site.startIsolate(), { TRUSTED_PROXIES });
+    expect([await sendEight(isolate, "/login"), await sendEight(isolate, "/pay")]).toEqual([
+      ALLOWED,
+      UNAVAILABLE,
+    ]);
+    expect(JSON.stringify(site.logs("bad-config")[0])).toContain("TRUSTED_PROXIES");
+  },
+);
+
+it("a typo in the Secrets Store does not replace the proxies of a running isolate", async () => {
+  let proxies = "192.0.2.1";
+  const site = await deploy({
+    rules: { login: LOGIN },
+    env: { TRUSTED_PROXIES: { get: async () => proxies } },
+  });
   const isolate = site.startIsolate();
-  expect([await sendEight(isolate, "/login"), await sendEight(isolate, "/pay")]).toEqual([
-    ALLOWED,
-    UNAVAILABLE,
-  ]);
+  const sendFrom = async (client: string): Promise<number> =>
+    (await isolate.fetch("/login", { ip: "192.0.2.1", headers: { "X-Forwarded-For": client } })).status;
+  await sendFrom("203.0.113.1");
+
+  proxies = "192.0.2.1, 192.0.2.300";
+  await site.advance(2 * MINUTE);
+  const statuses: number[] = [];
+  for (const client of [2, 3, 4, 5, 6, 7, 8, 1, 1, 1, 1, 1]) {
+    statuses.push(await sendFrom(`203.0.113.${client}`));
+  }
+  expect(statuses).toEqual([...Array(11).fill(200), 429]);
 });
 
 const CHANGEABLE = { match: false, limit: 5, window: "1h", algorithm: "token-bucket" } as const;
@@ -131,6 +165,9 @@ describe("at startup", () => {
     [{ login: LOGIN, pay: 5 }, 'rule "pay"'],
     [{ first: { algorithm: "concurrent" } }, 'rule "first", window'],
     [{ second: { limit: "50" } }, 'rule "second", limit'],
+    [{ login: { match: LOGIN.match, limit: 5 } }, 'rule "login", window'],
+    [{ login: LOGIN, calls: { window: "1m" } }, 'rule "calls", limit'],
+    [{ login: { ...LOGIN, burst: 9 } }, 'rule "login", burst'],
     [{ limit: 5, window: "1m" }, "RULES"],
     ['{ "login": { "limit": 5, }', "RULES"],
   ])("RULES = %j stops the Worker", async (RULES, problem) => {
@@ -168,9 +205,32 @@ describe("at startup", () => {
     expect(() => site.startIsolate()).toThrow(`did you mean "${meant}"?`);
   });
 
-  it("a middleware may name a rule that only another environment has", async () => {
-    const site = await protectWith(["login", "exports"]);
-    expect(await sendEight(site.startIsolate(), "/login")).toBe(LIMITED);
+  it("a middleware that names an unknown rule stops the Worker, unless it has no RULES", async () => {
+    const site = await protectWith(["pay", "exports"]);
+    expect(() => site.startIsolate()).toThrow('unknown rule "exports"; the rules are pay, login');
+    expect(await sendEight(site.startIsolate("LHR", { env: { RULES: undefined } }), "/pay")).toBe(ALLOWED);
+  });
+
+  it("a middleware that names the rule of another limiter stops the Worker", async () => {
+    const site = await deploy({
+      env: { RULES: { first: { limit: 9 } } },
+      worker({ createLimiter }): object {
+        createLimiter({ rules: { first: CHANGEABLE } });
+        return createLimiter().protect(() => new Response(), "first");
+      },
+    });
+    expect(() => site.startIsolate()).toThrow('unknown rule "first"');
+  });
+
+  it("an entry for a limiter that is created after `protect` stops the Worker, and the error says what to do", async () => {
+    const site = await deploy({
+      env: { RULES: { second: { limit: 9 } } },
+      worker({ createLimiter }): object {
+        const handler = createLimiter({ rules: { pay: PAY } }).protect(() => new Response());
+        return { ...handler, limiter: createLimiter({ rules: { second: CHANGEABLE } }) };
+      },
+    });
+    expect(() => site.startIsolate()).toThrow("create that rule's limiter before any middleware");
   });
 
   it.each([undefined, "", {}])("RULES = %j does not stop the Worker", async (RULES) => {
@@ -190,15 +250,9 @@ describe("in a limiter that a handler creates", () => {
     },
   });
 
-  /** The variable appears after startup, as if the Worker had no limiter and no service binding until then. */
   const start = async (RULES: object) => {
     const site = await deploy({ worker });
-    const startIsolate = () => {
-      const isolate = site.startIsolate();
-      Object.assign(isolate.env, { RULES });
-      return isolate;
-    };
-    return { site, startIsolate };
+    return { site, startIsolate: () => addVariables(site.startIsolate(), { RULES }) };
   };
   const { match, limit, window } = LOGIN;
 
@@ -257,13 +311,13 @@ describe("a rule that is found to be invalid after startup", () => {
   const PROBLEM = expect.stringContaining('rule "bad", limit');
   const start = async (rules: object) => {
     const site = await deploy({
-      env: { RULES: rules, ADMIN_TOKEN },
+      env: { ADMIN_TOKEN },
       worker({ createLimiter, load }) {
         const limiter = createLimiter({ plugins: [load("dashboard").dashboard] });
         return { limiter, ...limiter.protect(() => new Response()) };
       },
     });
-    const isolate = site.startIsolate();
+    const isolate = addVariables(site.startIsolate(), { RULES: rules });
     return createFrontEnds(() => isolate);
   };
 

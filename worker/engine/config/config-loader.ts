@@ -5,8 +5,7 @@ import { getTestHooks } from "../../../platform/test-hooks.ts";
 import { describeShortSecret, describeWeakTokens } from "../../../shared/keys/weak-secrets.ts";
 import { canHaveCredits } from "../../../shared/rules/costs/credits.ts";
 import type { RuleIds } from "../../../shared/rules/ids/rule-ids.ts";
-import { findStartupProblems } from "../../../shared/rules/parsing/startup-problems.ts";
-import { formatProblem, type ParsedRules, type Rule } from "../../../shared/rules/rule.ts";
+import type { ParsedRules, Rule } from "../../../shared/rules/rule.ts";
 import { isSecretBinding } from "../../../shared/rules/variables/variable-kinds.ts";
 import type { EpochMs } from "../../../shared/time.ts";
 import type { Plugin } from "../hooks/plugin.ts";
@@ -85,15 +84,6 @@ export class ConfigLoader {
   canReplace(other: ConfigLoader, env: Env): boolean {
     const names = this.#plugins.builtIn.map(({ name }) => name);
     return this.#variable === env.RULES && other.#plugins.builtIn.every(({ name }) => names.includes(name));
-  }
-
-  /** Call this during startup, where an error makes the deployment fail and keeps the previous version running. */
-  throwIfFatal(env: Env): void {
-    const settings = this.#settings;
-    const problems = findStartupProblems(settings.definitions ?? {}, selectRawRules(env, settings));
-    if (problems.length > 0) {
-      throw new Error(`Onecount cannot start: ${problems.map(formatProblem).join("\n")}`);
-    }
   }
 
   /** Parses and compiles the rules during startup. The first request uses them if its `env` has the same rules. */

@@ -1,7 +1,9 @@
 /** Reads the secrets that decide which counter a request belongs to. */
 import { asNamespace, type WorkerExports } from "../../../coordinator/objects.ts";
 import { type Env, readSecret } from "../../../platform/env.ts";
+import { parseTrustedProxies } from "../../../shared/request/proxies.ts";
 import { isSecretBinding } from "../../../shared/rules/variables/variable-kinds.ts";
+import { formatVariableProblem } from "../../../shared/rules/variables/variables.ts";
 import type { SecretSources } from "./secret.ts";
 
 export type KeySecrets =
@@ -10,7 +12,7 @@ export type KeySecrets =
       readonly ok: false;
       readonly problems: readonly string[];
       readonly trustedProxies: unknown;
-      /** True if TRUSTED_PROXIES could not be read. */
+      /** True if TRUSTED_PROXIES could not be read, or has an invalid entry. */
       readonly lacksProxies: boolean;
     };
 
@@ -25,6 +27,18 @@ export const getNamespaceSecret = (env: Env, exported: WorkerExports | undefined
     ?.idFromName?.("onecount: the default KEY_SECRET")
     ?.toString();
 
+/** An invalid list counts as a failed read, because without the list all clients behind a proxy would share one counter. */
+async function readProxies(env: Env): Promise<unknown> {
+  const { TRUSTED_PROXIES } = env;
+  const value = isSecretBinding(TRUSTED_PROXIES) ? await readSecret(env, "TRUSTED_PROXIES") : TRUSTED_PROXIES;
+
+  const [problem] = parseTrustedProxies(value).problems;
+  if (problem !== undefined) {
+    throw new Error(formatVariableProblem(problem));
+  }
+  return value;
+}
+
 /**
  * Reads KEY_SECRET, KEY_SECRET_PREVIOUS and TRUSTED_PROXIES. Never rejects.
  * @param known the result of the last read. Its KEY_SECRET_PREVIOUS stays in use if this read of it fails.
@@ -35,10 +49,7 @@ export async function loadKeySecrets(env: Env, known?: KeySecrets): Promise<KeyS
     ({ message }: Error) =>
       known?.ok && known.previous ? { previous: known.previous } : { previousProblem: message },
   );
-  const results = await Promise.allSettled([
-    readSecret(env, "KEY_SECRET"),
-    isSecretBinding(env.TRUSTED_PROXIES) ? readSecret(env, "TRUSTED_PROXIES") : env.TRUSTED_PROXIES,
-  ]);
+  const results = await Promise.allSettled([readSecret(env, "KEY_SECRET"), readProxies(env)]);
   const [key, proxies] = results;
   if (key.status === "fulfilled" && proxies.status === "fulfilled") {
     return { ok: true, keySecret: key.value, trustedProxies: proxies.value, ...(await previous) };

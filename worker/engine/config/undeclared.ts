@@ -1,10 +1,7 @@
 /**
  * The configuration snippets, ready to paste, for a project in which the limiter finds no Durable Objects.
  */
-import { lacksWorkersModule } from "../platform.ts";
-
-const hasFlag = (name: string): boolean =>
-  typeof Cloudflare === "object" && Cloudflare.compatibilityFlags?.[name] === true;
+import { hasFlag, lacksWorkersModule } from "../platform.ts";
 
 const NODE_BUNDLE_HINT =
   "the Worker was bundled for Node, so the limiter cannot reach cloudflare:workers. " +
