@@ -158,6 +158,8 @@ export interface Adjusted extends Quota {
 /** One client's usage in one period. */
 export interface Used {
   readonly key: string;
+  /** Identifies the client. Several clients can have the same `key` if that is masked or shortened. */
+  readonly hash?: string;
   /** The start of the period, as ISO 8601 in UTC. */
   readonly from: string;
   /** The total cost of the allowed requests. */

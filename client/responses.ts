@@ -179,7 +179,13 @@ export function parseUsage(body: unknown): Usage {
   if (!Array.isArray(usage) || !usage.every(isUsed)) {
     return createFailure("server", "the response has no usage report");
   }
-  const rows = usage.map(({ key, from, allowed, rejected }) => ({ key, from, allowed, rejected }));
+  const rows = usage.map(({ key, hash, from, allowed, rejected }) => ({
+    key,
+    ...(typeof hash === "string" && { hash }),
+    from,
+    allowed,
+    rejected,
+  }));
   return {
     kind: "usage",
     usage: rows,

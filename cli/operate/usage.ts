@@ -32,18 +32,30 @@ const reportSchema = v.object({
   differs: v.nullable(v.array(v.string())),
   pending: v.optional(v.number()),
   incomplete: v.optional(v.string()),
-  usage: v.array(v.object({ key: v.string(), from: v.string(), allowed: v.number(), rejected: v.number() })),
+  usage: v.array(
+    v.object({
+      key: v.string(),
+      hash: v.optional(v.string()),
+      from: v.string(),
+      allowed: v.number(),
+      rejected: v.number(),
+    }),
+  ),
 });
 type Report = v.InferOutput<typeof reportSchema>;
 
 function formatReport({ from, to, differs, pending, incomplete, usage }: Report): readonly string[] {
   const sum = (field: "allowed" | "rejected"): string =>
     formatNumber(usage.reduce((total, row) => total + row[field], 0));
+  const hasEqualKeys = [...Map.groupBy(usage, ({ key }) => key).values()].some(
+    (rows) => new Set(rows.map(({ hash }) => hash)).size > 1,
+  );
   const table = formatRows(usage, {
     KEY: ({ key }) => key,
     PERIOD: (row) => row.from,
     ALLOWED: ({ allowed }) => allowed,
     REJECTED: ({ rejected }) => rejected,
+    HASH: ({ hash }) => (hasEqualKeys ? hash : undefined),
   });
   return [
     ...(usage.length > 0 ? [...table, ""] : []),

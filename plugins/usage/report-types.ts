@@ -4,6 +4,8 @@
 export interface ClientUsage {
   /** The readable key if keys are displayed, or else a hash that identifies the client. */
   readonly key: string;
+  /** Identifies the client. Several clients can have the same `key` if that is masked or shortened. */
+  readonly hash?: string;
   /** The start of the period, as ISO 8601 in UTC. */
   readonly from: string;
   /** The total cost of the allowed requests, after settlement. */

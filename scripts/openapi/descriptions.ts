@@ -478,6 +478,7 @@ const RULES: Descriptions = {
 };
 
 const [from, to] = ["2026-12-01T00:00:00Z", "2026-12-23T17:00:00Z"];
+const USAGE_HASH = "5d1c0a7e93b4f286";
 const usageResult = [
   json("UsageResult", {
     rule: "mail",
@@ -485,9 +486,12 @@ const usageResult = [
     from,
     to,
     differs: [],
-    usage: [{ key: "key=user-42", from, allowed: 48_210, rejected: 12 }],
+    usage: [{ key: "key=user-42", hash: USAGE_HASH, from, allowed: 48_210, rejected: 12 }],
   }),
-  text("text/csv", `key,from,admitted,denied,pending,differs\r\nkey=user-42,${from},48210,12,0,false\r\n`),
+  text(
+    "text/csv",
+    `key,from,admitted,denied,pending,differs,hash\r\nkey=user-42,${from},48210,12,0,false,${USAGE_HASH}\r\n`,
+  ),
 ];
 const liveResult = [text("text/event-stream", `data: {"kind":"beat","at":${NOW}}\n\n`)];
 

@@ -375,7 +375,9 @@ describeInBrowser("the dashboard of a deployed Worker", () => {
     await page.getByRole("button", { name: "Export CSV" }).click();
     await waitForText(page.getByRole("alert"), "The export failed: no reply");
     await page.unrouteAll();
-    await page.route(/\/v1\/usage\?.*csv/, (route) => route.fulfill({ headers, body: "key\r\n" }));
+    await page.route(/\/v1\/usage\?/, (route) =>
+      route.fulfill({ headers, json: { differs: [], usage: [] } }),
+    );
     // The page's sandbox must permit downloads.
     await Promise.all([
       page.waitForEvent("download"),

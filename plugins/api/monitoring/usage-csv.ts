@@ -1,9 +1,10 @@
-/** Formats usage as CSV, for the HTTP API and the CLI. */
+/** Formats usage as CSV, for the HTTP API, the CLI and the dashboard. */
 import { escapeUnsafe } from "../../../shared/quote.ts";
 import { createUnicodePattern } from "../../../shared/unicode.ts";
 
 interface UsageCsvRow {
   readonly key: string;
+  readonly hash?: string | undefined;
   readonly from: string;
   readonly allowed: number;
   readonly rejected: number;
@@ -29,8 +30,8 @@ export function toCsv({ usage, pending = 0, differs }: UsageCsvReport): string {
     return /[",;]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
   };
   const differing = differs && new Set(differs);
-  const rows = usage.map(({ key, from, allowed, rejected }) =>
-    [formatKey(key), from, allowed, rejected, pending, differing?.has(from) ?? "unknown"].join(","),
+  const rows = usage.map(({ key, hash, from, allowed, rejected }) =>
+    [formatKey(key), from, allowed, rejected, pending, differing?.has(from) ?? "unknown", hash].join(","),
   );
-  return ["key,from,admitted,denied,pending,differs", ...rows, ""].join("\r\n");
+  return ["key,from,admitted,denied,pending,differs,hash", ...rows, ""].join("\r\n");
 }

@@ -140,12 +140,12 @@ export const findClient = async (access: ApiAccess, key: string): Promise<readon
 export const fetchStatuses = async (access: ApiAccess, request: StatusRequest): Promise<StatusResult> =>
   (await postJson(access, "status", request)) as StatusResult;
 
-/** Returns the keys under which a usage report shows a customer. The key is sent in the body, because URLs are logged. */
-export async function fetchUsageKeys(access: ApiAccess, query: object): Promise<readonly string[]> {
+/** Returns the hashes under which a usage report has a customer. The key is sent in the body, because URLs are logged. */
+export async function fetchUsageHashes(access: ApiAccess, query: object): Promise<readonly string[]> {
   const { usage } = (await postJson(access, "usage", query)) as {
-    readonly usage: readonly { readonly key: string }[];
+    readonly usage: readonly { readonly hash: string }[];
   };
-  return usage.map(({ key }) => key);
+  return usage.map(({ hash }) => hash);
 }
 
 export interface TopUp {

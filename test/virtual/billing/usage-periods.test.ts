@@ -99,29 +99,32 @@ it("an anchor on the 31st with a time of day splits the hour of each boundary, i
     final: true,
   });
 
-  expect((await query(`rule=api&key=ann&anchor=${Date.parse(anchor)}&at=2096-02-10`)).body).toEqual({
+  const { body } = await query(`rule=api&key=ann&anchor=${Date.parse(anchor)}&at=2096-02-10`);
+  const [{ hash }] = body.usage;
+  expect(hash).toMatch(/^[0-9a-f]{16}$/);
+  expect(body).toEqual({
     rule: "api",
     by: "period",
     from: january,
     to: february,
     differs: [],
-    usage: [{ key: "key=ann", from: january, allowed: 320, rejected: 0 }],
+    usage: [{ key: "key=ann", hash, from: january, allowed: 320, rejected: 0 }],
   });
   const csv = await query(
     `rule=api&key=ann&anchor=${anchor}&from=2095-12-31T09:30:07Z&to=${march}&format=csv`,
   );
   expect(csv.body.trim().split("\r\n")).toEqual([
-    "key,from,admitted,denied,pending,differs",
-    "key=ann,2095-12-31T09:30:07Z,1,0,0,false",
-    `key=ann,${january},320,0,0,false`,
-    `key=ann,${february},4,997,0,false`,
+    "key,from,admitted,denied,pending,differs,hash",
+    `key=ann,2095-12-31T09:30:07Z,1,0,0,false,${hash}`,
+    `key=ann,${january},320,0,0,false,${hash}`,
+    `key=ann,${february},4,997,0,false,${hash}`,
   ]);
   expect(await runUsageCommand("api", "ann", "--anchor", anchor)).toContain(
     `From ${february} to ${march}: 4 allowed, 997 rejected.`,
   );
   expect(await runUsageCommand("api", "ann", "--anchor", anchor, "--at", "2096-02-10", "--csv")).toEqual([
-    "key,from,admitted,denied,pending,differs",
-    `key=ann,${january},320,0,0,false`,
+    "key,from,admitted,denied,pending,differs,hash",
+    `key=ann,${january},320,0,0,false,${hash}`,
   ]);
   expect(await runUsageCommand("api", "--at", "2096-01-10")).toContain(
     "From 2096-01-01T00:00:00Z to 2096-02-01T00:00:00Z: 21 allowed, 0 rejected.",
@@ -143,9 +146,9 @@ it("a month in a time zone with a half-hour offset is exact for all clients", as
     allowed: 60,
   });
   const { usage } = (await query("rule=india&by=period&from=2096-03-01&to=2096-05-01")).body as {
-    usage: object[];
+    usage: { hash: string }[];
   };
-  expect(usage.map((row) => Object.values(row).join(" ")).sort()).toEqual([
+  expect(usage.map(({ hash, ...row }) => Object.values(row).join(" ")).sort()).toEqual([
     "key=bob 2096-02-29T18:30:00Z 5 0",
     "key=bob 2096-03-31T18:30:00Z 60 0",
     "key=cho 2096-03-31T18:30:00Z 7 0",

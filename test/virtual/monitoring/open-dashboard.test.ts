@@ -101,7 +101,7 @@ describe("a view with data of its own", () => {
     const { isolate, watch, loader } = await open("usage");
     await isolate.limiter.limit("customers", "acme");
     await watch(70 * SECOND);
-    expect(loader?.data).toMatchObject({ clients: [{ allowed: 1 }] });
+    expect(loader?.data).toMatchObject({ usage: [{ allowed: 1 }] });
   });
 });
 

@@ -1,6 +1,12 @@
 /** The stream links the hash of a counter to the client's key in usage records, so that the Usage view can be filtered by it. */
 import { expect, it } from "vitest";
 import { listReportedPeriods } from "../../../plugins/dashboard/page/clients/denial-history.ts";
+import {
+  filterUsage,
+  getMonth,
+  summarizeUsage,
+  toExcelCsv,
+} from "../../../plugins/dashboard/page/traffic/usage-report.ts";
 import { deploy, MINUTE } from "../support/deployment.ts";
 import { ADMIN_TOKEN, createFrontEnds } from "../support/front-ends.ts";
 import { StatusPage } from "../support/status-page.ts";
@@ -15,13 +21,16 @@ async function start(KEY_DISPLAY = "hash") {
     },
   });
   const operator = site.startIsolate("LHR");
-  const { http } = createFrontEnds(() => operator);
+  const { http, code, cli, client } = createFrontEnds(() => operator);
   const page = new StatusPage(site);
 
   return {
     site,
     page,
     http,
+    code,
+    cli,
+    client,
     /** Sends requests to a new isolate. */
     async send(count: number) {
       const isolate = site.startIsolate("ORD");
@@ -64,4 +73,28 @@ it("names none if keys are readable", async () => {
   expect(clients.map((client) => [client?.key, client?.usageKey])).toEqual(
     Array(2).fill(["ip=198.51.100.7", undefined]),
   );
+});
+
+it.each([
+  ["masked", "acme-"],
+  ["plain", "x".repeat(128)],
+])("tells customers apart whose %s keys are shown alike", async (display, prefix) => {
+  const { site, http, code, cli, client } = await start(display);
+  const costs = [6, 3, 1];
+  for (const cost of costs) {
+    await code("limit", "api", prefix + cost, { cost });
+  }
+  await site.advance(MINUTE);
+
+  const report = await http("usage", { rule: "api" });
+  const query = { rule: "api", ...getMonth(site.now, 0) };
+  expect(summarizeUsage(report.usage, report.usage, query).clients).toMatchObject(
+    costs.map((allowed) => ({ allowed, isAmbiguous: true })),
+  );
+  expect(await client.usage({ rule: "api" })).toMatchObject({ usage: report.usage });
+
+  const [{ hash }] = (await http("usage", { rule: "api", key: `${prefix}3`, by: "period" })).usage;
+  const csv = toExcelCsv(filterUsage(report, { text: `${prefix}3`, hashes: [hash] }));
+  expect(csv.trimEnd().split("\r\n").slice(1)).toEqual([expect.stringMatching(`,3,0,0,false,${hash}$`)]);
+  expect(JSON.stringify(await cli("usage", "api"))).toMatch(new RegExp(`3 +0 +${hash}`));
 });

@@ -1,4 +1,6 @@
 /** Loads the usage of a rule's clients in one month. */
+import { toCsv } from "../../../api/monitoring/usage-csv.ts";
+import { unescapeKey } from "../key-names.ts";
 import type { State } from "../stream/state.ts";
 import type { GetRoute, ViewSource } from "../view-loader.ts";
 import { type Bar, DAY_MS } from "./traffic.ts";
@@ -9,6 +11,9 @@ const USAGE_LAG_MS = 60_000;
 /** Each collector reads a client's past days as one row each, and the current day by the hour. */
 const CURRENT_DAY_ROWS = 100;
 
+/** This many digits tell customers with equal keys apart. */
+export const HASH_DIGITS_SHOWN = 8;
+
 /** A rule, and a month as Unix time in milliseconds. */
 export interface UsageQuery {
   readonly rule: string;
@@ -16,60 +21,102 @@ export interface UsageQuery {
   readonly to: number;
 }
 
-interface UsageReport {
+/** One customer's usage on one day. */
+interface UsageRow {
+  readonly key: string;
+  /** Identifies the customer, because masked and shortened keys can be equal. */
+  readonly hash: string;
+  readonly from: string;
+  readonly allowed: number;
+  readonly rejected: number;
+}
+
+export interface UsageReport {
   /** `null` if only one of the two collectors was reachable. */
   readonly differs: readonly string[] | null;
   /** The number of clients whose latest usage may be missing. */
   readonly pending?: number;
-  readonly usage: readonly {
-    readonly key: string;
-    readonly from: string;
-    readonly allowed: number;
-    readonly rejected: number;
-  }[];
+  readonly usage: readonly UsageRow[];
 }
 
 export interface ClientUsage {
   readonly key: string;
-  allowed: number;
-  rejected: number;
+  readonly hash: string;
+  /** True if another customer has the same `key`. */
+  readonly isAmbiguous: boolean;
+  readonly allowed: number;
+  readonly rejected: number;
 }
 
 export interface UsageSummary {
   readonly days: readonly Bar[];
   /** The highest usage first. */
   readonly clients: readonly ClientUsage[];
-  readonly isComplete: boolean;
-  /** The past days on which the collectors disagree. */
-  readonly differingDays: readonly string[];
-  readonly pending: number;
-  readonly clientDays: number;
 }
 
-function summarize({ usage, differs, pending = 0 }: UsageReport, from: number, to: number): UsageSummary {
+export interface CustomerFilter {
+  readonly text: string;
+  /** The customers whose whole key or hash is that text. */
+  readonly hashes: readonly string[];
+}
+
+/** A whole key selects its customer alone. Any other text selects the customers whose key or hash contains it. */
+export function filterUsage(report: UsageReport, { text, hashes }: CustomerFilter): UsageReport {
+  const needle = text.toLowerCase();
+  const contains = ({ key, hash }: UsageRow): boolean =>
+    unescapeKey(key).toLowerCase().includes(needle) ||
+    (needle.length >= HASH_DIGITS_SHOWN && hash.startsWith(needle));
+  const selected = new Set(
+    hashes.length > 0 ? hashes : report.usage.filter(contains).map(({ hash }) => hash),
+  );
+
+  return { ...report, usage: report.usage.filter(({ hash }) => selected.has(hash)) };
+}
+
+/** @param all the rows before they were filtered */
+export function summarizeUsage(
+  usage: readonly UsageRow[],
+  all: readonly UsageRow[],
+  { from, to }: UsageQuery,
+): UsageSummary {
   const days = Array.from({ length: (to - from) / DAY_MS }, (_, day) => ({
     at: from + day * DAY_MS,
     requests: 0,
     rejected: 0,
   }));
-  const byKey = new Map<string, ClientUsage>();
-  for (const { key, from: start, allowed, rejected } of usage) {
+  const hashesByKey = new Map(all.map(({ key, hash }) => [key, hash]));
+  const ambiguous = new Set(
+    all.filter(({ key, hash }) => hashesByKey.get(key) !== hash).map(({ key }) => key),
+  );
+
+  const byHash = new Map<string, ClientUsage>();
+  for (const { key, hash, from: start, allowed, rejected } of usage) {
     const day = days[Math.floor((Date.parse(start) - from) / DAY_MS)];
     if (day === undefined) {
       continue;
     }
     day.requests += allowed + rejected;
     day.rejected += rejected;
-    const client = byKey.get(key) ?? { key, allowed: 0, rejected: 0 };
-    byKey.set(key, client);
-    client.allowed += allowed;
-    client.rejected += rejected;
+
+    const known = byHash.get(hash);
+    // The customer has no readable key on the days before KEY_DISPLAY was set.
+    const name = known === undefined || known.key === hash ? key : known.key;
+    byHash.set(hash, {
+      key: name,
+      hash,
+      isAmbiguous: ambiguous.has(name),
+      allowed: (known?.allowed ?? 0) + allowed,
+      rejected: (known?.rejected ?? 0) + rejected,
+    });
   }
-  const clients = [...byKey.values()].sort((a, b) => b.allowed - a.allowed || b.rejected - a.rejected);
-  const today = new Date().toISOString().slice(0, 10);
-  const differingDays = (differs ?? []).map((time) => time.slice(0, 10)).filter((day) => day < today);
-  return { days, clients, isComplete: differs !== null, differingDays, pending, clientDays: usage.length };
+
+  const clients = [...byHash.values()].sort((a, b) => b.allowed - a.allowed || b.rejected - a.rejected);
+  return { days, clients };
 }
+
+/** Without the byte order mark, Excel does not read the file as UTF-8. */
+export const toExcelCsv = (report: UsageReport): string =>
+  `\ufeff${toCsv({ ...report, usage: report.usage.map((row) => ({ ...row, key: unescapeKey(row.key) })) })}`;
 
 export function getMonth(now: number, monthsAgo: number): Omit<UsageQuery, "rule"> {
   const today = new Date(now);
@@ -79,6 +126,9 @@ export function getMonth(now: number, monthsAgo: number): Omit<UsageQuery, "rule
 
 export const buildUsageRoute = ({ rule, from, to }: UsageQuery): string =>
   `usage?${new URLSearchParams({ rule, from: new Date(from).toISOString(), to: new Date(to).toISOString() })}`;
+
+export const fetchUsage = async (get: GetRoute, query: UsageQuery): Promise<UsageReport> =>
+  (await (await get(buildUsageRoute(query))).json()) as UsageReport;
 
 /** Returns the decisions that the hubs have counted so far. */
 const countDecisions = ({ counts }: State): number =>
@@ -90,12 +140,9 @@ export const createUsageSource = (
   state: State,
   get: GetRoute,
   query: UsageQuery,
-): ViewSource<UsageSummary> => ({
-  async load() {
-    const response = await get(buildUsageRoute(query));
-    return summarize((await response.json()) as UsageReport, query.from, query.to);
-  },
-  countRows: ({ clients, clientDays }) => 2 * clientDays + CURRENT_DAY_ROWS * clients.length,
+): ViewSource<UsageReport> => ({
+  load: () => fetchUsage(get, query),
+  countRows: ({ usage }) => 2 * usage.length + CURRENT_DAY_ROWS * new Set(usage.map(({ hash }) => hash)).size,
   // The metrics count a request under only one of its rules, so any decision may have changed the usage.
   getVersion: () => (state.now < query.to ? String(countDecisions(state)) : "ended"),
   lagMs: USAGE_LAG_MS,

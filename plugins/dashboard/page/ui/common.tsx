@@ -1,9 +1,9 @@
 /** Small components that several views use. */
 import type { ComponentChildren, VNode } from "preact";
 import { useId, useState } from "preact/hooks";
-import { formatKey } from "../../../../shared/keys/display.ts";
 import { isNamedKind, KEY_PART_KINDS } from "../../../../shared/request/key-part-kinds.ts";
 import type { ActionDuration } from "../admin.ts";
+import { formatClientKey } from "../key-names.ts";
 import { useDashboard } from "./context.ts";
 
 const ICONS = {
@@ -79,7 +79,7 @@ const KEY_SOURCE: RegExp = new RegExp(
 
 /** A client's key. The part that names its source, such as `ip=`, is dimmed. */
 export function Key({ text }: { readonly text: string }): VNode {
-  const [, source = "", value = ""] = KEY_SOURCE.exec(formatKey(text)) ?? [];
+  const [, source = "", value = ""] = KEY_SOURCE.exec(formatClientKey(text)) ?? [];
   return (
     <span class="key">
       <span class="dim">{source}</span>

@@ -1,16 +1,22 @@
 /** The usage of each client in a month, for rules that record it. */
 import type { ComponentChildren, VNode } from "preact";
-import { useState } from "preact/hooks";
+import { useMemo, useState } from "preact/hooks";
 import { fetchRoute } from "../admin.ts";
 import { formatCount, formatPercent, pluralize } from "../format.ts";
 import { DAY_MS } from "../traffic/traffic.ts";
 import {
   buildUsageRoute,
   type ClientUsage,
+  type CustomerFilter,
   createUsageSource,
+  fetchUsage,
+  filterUsage,
   getMonth,
+  HASH_DIGITS_SHOWN,
+  summarizeUsage,
+  toExcelCsv,
   type UsageQuery,
-  type UsageSummary,
+  type UsageReport,
 } from "../traffic/usage-report.ts";
 import type { ViewLoader } from "../view-loader.ts";
 import { BarChart, Legend } from "./chart.tsx";
@@ -30,6 +36,7 @@ import {
 import { useDashboard, useTask } from "./context.ts";
 import { NoCustomer, useCustomerLookup } from "./customer-lookup.tsx";
 import { DataAge, useViewLoader } from "./data-age.tsx";
+import type { Lookup } from "./key-lookup.ts";
 
 const ROWS_MAX = 100;
 const MONTHS = 12;
@@ -100,58 +107,88 @@ function MonthUsage({
   readonly children: ComponentChildren;
 }): VNode {
   const { store } = useDashboard();
-  const { rule, from } = query;
   const route = buildUsageRoute(query);
   const loader = useViewLoader(route, () =>
     createUsageSource(store.state, (path) => fetchRoute(store.requireAccess(), path), query),
   );
+  const [text, setText] = useState("");
+  const lookup = useCustomerLookup(query, text.trim());
+  const filter = { ...lookup, text: text.trim() };
 
   return (
     <>
       <div class="toolbar">
         {children}
+        <input
+          type="search"
+          aria-label="Filter customers"
+          placeholder="Filter customers"
+          value={text}
+          onInput={({ currentTarget }) => setText(currentTarget.value)}
+        />
         <div class="actions">
           <DataAge loader={loader} name="usage" />
-          <ExportButton
-            route={route}
-            fileName={`usage-${rule}-${new Date(from).toISOString().slice(0, 7)}.csv`}
-          />
+          <ExportButton query={query} filter={filter} />
         </div>
       </div>
-      <Report key={route} loader={loader} query={query} />
+      <Report key={route} loader={loader} query={query} filter={filter} />
     </>
   );
 }
 
-function ExportButton({ route, fileName }: { readonly route: string; readonly fileName: string }): VNode {
+interface Selection {
+  readonly query: UsageQuery;
+  readonly filter: CustomerFilter & Lookup;
+}
+
+function ExportButton({ query, filter }: Selection): VNode {
   const { store } = useDashboard();
   const task = useTask();
-  // A plain link cannot send the token.
+
   const download = async (): Promise<void> => {
-    const response = await fetchRoute(store.requireAccess(), `${route}&format=csv`);
-    const href = URL.createObjectURL(await response.blob());
-    Object.assign(document.createElement("a"), { href, download: fileName }).click();
+    if (filter.error !== undefined) {
+      throw new Error(filter.error);
+    }
+    // The report on the page can be several minutes old.
+    const report = await fetchUsage((route) => fetchRoute(store.requireAccess(), route), query);
+    const href = URL.createObjectURL(
+      new Blob([toExcelCsv(filterUsage(report, filter))], { type: "text/csv" }),
+    );
+    const month = new Date(query.from).toISOString().slice(0, 7);
+    Object.assign(document.createElement("a"), {
+      href,
+      download: `usage-${query.rule}-${month}.csv`,
+    }).click();
     setTimeout(() => URL.revokeObjectURL(href), 60_000);
   };
+
   return (
     <>
       <ErrorText text={task.error && `The export failed: ${task.error}`} />
-      <button type="button" aria-disabled={task.isRunning} onClick={() => task.run(download)}>
+      <button
+        type="button"
+        aria-disabled={task.isRunning || filter.isLoading}
+        onClick={() => filter.isLoading || task.run(download)}
+      >
         Export CSV
       </button>
     </>
   );
 }
 
-interface ReportProps {
-  readonly loader: ViewLoader<UsageSummary>;
-  readonly query: UsageQuery;
-}
-
-function Report({ loader: { data: summary, error }, query }: ReportProps): VNode {
+function Report({
+  loader: { data: report, error },
+  query,
+  filter,
+}: Selection & { readonly loader: ViewLoader<UsageReport> }): VNode {
   const { from } = query;
+  const summary = useMemo(
+    () => report && summarizeUsage(filterUsage(report, filter).usage, report.usage, query),
+    [report, filter.text, filter.hashes.join()],
+  );
+
   const problem = error && `Reason: ${error}. The dashboard keeps trying.`;
-  if (summary === undefined || summary.clients.length === 0) {
+  if (report === undefined || summary === undefined || report.usage.length === 0) {
     return (
       <div class="card">
         {problem ? (
@@ -166,7 +203,19 @@ function Report({ loader: { data: summary, error }, query }: ReportProps): VNode
       </div>
     );
   }
-  const { days, clients, isComplete, differingDays, pending } = summary;
+
+  const { days, clients } = summary;
+  if (clients.length === 0) {
+    return (
+      <div class="card">
+        <NoCustomer filter={filter.text.toLowerCase()} lookup={filter} />
+      </div>
+    );
+  }
+
+  const { differs, pending = 0 } = report;
+  const today = new Date().toISOString().slice(0, 10);
+  const differingDays = (differs ?? []).map((time) => time.slice(0, 10)).filter((day) => day < today);
   const allowed = clients.reduce((sum, client) => sum + client.allowed, 0);
   const rejected = clients.reduce((sum, client) => sum + client.rejected, 0);
   return (
@@ -178,7 +227,7 @@ function Report({ loader: { data: summary, error }, query }: ReportProps): VNode
           within 30 minutes after midnight UTC.
         </p>
       )}
-      {!isComplete && (
+      {differs === null && (
         <p class="callout warning">
           One of the two usage collectors is unreachable. Wait until it is back before you bill from these
           figures.
@@ -197,7 +246,11 @@ function Report({ loader: { data: summary, error }, query }: ReportProps): VNode
           value={formatCount(rejected)}
           note={`${formatPercent(rejected / Math.max(1, allowed + rejected))} of the total`}
         />
-        <Stat label="Customers" value={formatCount(clients.length)} note="with usage in this month" />
+        <Stat
+          label="Customers"
+          value={formatCount(clients.length)}
+          note={filter.text === "" ? "with usage in this month" : "selected by the filter"}
+        />
       </dl>
       <Card title="Usage per day (UTC)" actions={<Legend />}>
         <BarChart
@@ -209,28 +262,30 @@ function Report({ loader: { data: summary, error }, query }: ReportProps): VNode
           formatTitle={({ at }) => dayFormat.format(at)}
         />
       </Card>
-      <CustomerTable query={query} clients={clients} total={allowed} />
+      <CustomerTable clients={clients} total={allowed} />
     </>
   );
 }
 
 function CustomerTable({
-  query,
   clients,
   total,
 }: {
-  readonly query: UsageQuery;
   readonly clients: readonly ClientUsage[];
   readonly total: number;
 }): VNode {
   const [sorting, setSorting] = useSorting();
-  const [filter, setFilter] = useState("");
   const columns: readonly Column<ClientUsage>[] = [
     {
       name: "Customer",
       class: "grow",
       getSortValue: ({ key }) => key,
-      render: ({ key }) => <Key text={key} />,
+      render: ({ key, hash, isAmbiguous }) => (
+        <span class="name-cell">
+          <Key text={key} />
+          {isAmbiguous && <span class="dim">{hash.slice(0, HASH_DIGITS_SHOWN)}</span>}
+        </span>
+      ),
     },
     {
       name: "Share",
@@ -255,38 +310,21 @@ function CustomerTable({
       render: ({ rejected }) => formatCount(rejected),
     },
   ];
-  const needle = filter.trim().toLowerCase();
-  const found = useCustomerLookup(query, filter.trim());
-  const matches = clients.filter(({ key }) => key.toLowerCase().includes(needle) || found.keys.includes(key));
+
   return (
-    <Card
-      title="Usage by customer"
-      actions={
-        <input
-          type="search"
-          aria-label="Filter customers"
-          placeholder="Filter customers"
-          value={filter}
-          onInput={({ currentTarget }) => setFilter(currentTarget.value)}
-        />
-      }
-    >
-      {matches.length === 0 ? (
-        <NoCustomer filter={needle} lookup={found} />
-      ) : (
-        <Table
-          id="usage"
-          label="Usage by customer"
-          columns={columns}
-          rows={sortRows(matches, columns, sorting).slice(0, ROWS_MAX)}
-          sorting={sorting}
-          onSort={setSorting}
-          getKey={({ key }) => key}
-        />
-      )}
-      {matches.length > ROWS_MAX && (
+    <Card title="Usage by customer">
+      <Table
+        id="usage"
+        label="Usage by customer"
+        columns={columns}
+        rows={sortRows(clients, columns, sorting).slice(0, ROWS_MAX)}
+        sorting={sorting}
+        onSort={setSorting}
+        getKey={({ hash }) => hash}
+      />
+      {clients.length > ROWS_MAX && (
         <p class="footnote">
-          Showing {ROWS_MAX} of {pluralize(matches.length, "customer")}. The export has all of them.
+          Showing {ROWS_MAX} of {pluralize(clients.length, "customer")}. The export has all of them.
         </p>
       )}
     </Card>
