@@ -22,15 +22,14 @@ import { parseBindingOptions } from "../../worker/remote/binding-options.ts";
 import { convertValues } from "../../worker/remote/binding-values.ts";
 import { toDecision } from "../../worker/remote/decision.ts";
 import {
-  type BindingOptions,
-  type LimitRequest,
   parseAcquireRequest,
   parseAcquireTogether,
   parseCountedRequest,
-  parseInput,
   parseLimitRequest,
   parseSettlement,
 } from "../../worker/remote/limit-request.ts";
+import { parseInput } from "../../worker/remote/parse-input.ts";
+import type { BindingOptions, LimitRequest } from "../../worker/remote/request-types.ts";
 import type { AdjustmentDecision, LimitDecision, SettlementResult } from "../../worker/remote/results.ts";
 import type { LimiterApi } from "./limiter-api.ts";
 import { OPERATIONS, type Operation, type OperationName } from "./operations.ts";

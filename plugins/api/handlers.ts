@@ -11,14 +11,14 @@ import { BadRequest } from "../../worker/engine/errors.ts";
 import { hasPlugin } from "../../worker/engine/hooks/plugin-list.ts";
 import { describeDuration, runAudited, writeAuditLog } from "../../worker/operations/commands/audit.ts";
 import type { ClientCall, ClientCommand } from "../../worker/operations/commands/command-results.ts";
-import { toDecision } from "../../worker/remote/decision.ts";
 import {
   type ClientSelector,
   parseBulkChange,
   parseClientCommand,
   parseClientSelector,
   parseKey,
-} from "../../worker/remote/limit-request.ts";
+} from "../../worker/remote/command-request.ts";
+import { toDecision } from "../../worker/remote/decision.ts";
 import { summarizeRules } from "../../worker/remote/rule-summaries.ts";
 import type { ApiCall } from "./api-call.ts";
 import { type CALLS, parseBody } from "./calls.ts";

@@ -40,7 +40,7 @@ export interface Operation {
   readonly query?: readonly string[];
   /** The schema of the body. A body that has several forms, or that operations share, has a parser of its own instead. */
   readonly body?: v.GenericSchema & { readonly entries: v.ObjectEntries };
-  /** Describes the valid values of fields, for error messages. `limit-request.ts` has the texts of the common fields. */
+  /** Describes the valid values of fields, for error messages. `parse-input.ts` has the texts of the common fields. */
   readonly expected?: Readonly<Record<string, string>>;
   /** The form in which the route returns the result of its function in `calls.ts`. By default, it is returned as it is. */
   readonly result?: "LimitResult" | "DecisionResult" | "AdjustmentResult";

@@ -30,7 +30,7 @@ export type DecideAttempt<Decided = DecidedAttempt> = (
   options: RequestOption,
 ) => Promise<Decided>;
 
-type Attempt = (keys: unknown, work: () => unknown, options: AttemptOptions) => Promise<AttemptResult>;
+type AttemptMethod = (keys: unknown, work: () => unknown, options: AttemptOptions) => Promise<AttemptResult>;
 
 function checkFunction(name: string, value: unknown): void {
   if (typeof value !== "function") {
@@ -45,7 +45,7 @@ async function getValueStatus(value: unknown, { failed }: AttemptOptions): Promi
   return (await failed(value)) ? FAILURE_STATUS : SUCCESS_STATUS;
 }
 
-export function createAttempt(decide: DecideAttempt): Attempt {
+export function createAttempt(decide: DecideAttempt): AttemptMethod {
   return async (keys, work, options) => {
     checkFunction("work", work);
     checkFunction("failed", options?.failed);

@@ -20,7 +20,7 @@ import {
   hasQuota,
 } from "../../../worker/operations/commands/command-results.ts";
 import { type Counter, lookUp } from "../../../worker/operations/counter.ts";
-import { parseBlock, parseKey, parseOverride } from "../../../worker/remote/limit-request.ts";
+import { parseBlock, parseKey, parseOverride } from "../../../worker/remote/command-request.ts";
 import type { AccountState } from "../../../worker/remote/results.ts";
 import type { HubsApi } from "../hubs-api.ts";
 import type { BanHints, StatusResult } from "../logic/status-query.ts";

@@ -24,7 +24,7 @@ import { lookUp } from "../../../worker/operations/counter.ts";
 import { auditErasure, eraseClient } from "../../../worker/operations/erasure/erase.ts";
 import type { ForgetResult } from "../../../worker/operations/erasure/erasure-types.ts";
 import { belongsToRule, planErasure } from "../../../worker/operations/erasure/targets.ts";
-import { parseForgetRequest } from "../../../worker/remote/limit-request.ts";
+import { parseForgetRequest } from "../../../worker/remote/command-request.ts";
 import type { WorkerRules } from "../../../worker/setup/worker-rules.ts";
 import { findInactiveEntries } from "../forget/forget-earlier.ts";
 import { eraseBanReasons } from "../forget/forget-reasons.ts";

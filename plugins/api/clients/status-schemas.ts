@@ -1,6 +1,6 @@
 /** Validates the queries for the status of clients. The OpenAPI document is generated from these schemas. */
 import * as v from "valibot";
-import { parseInput } from "../../../worker/remote/limit-request.ts";
+import { parseInput } from "../../../worker/remote/parse-input.ts";
 import { clientSchema } from "../../../worker/remote/request-schemas.ts";
 import {
   BAN_HINTS_MAX,

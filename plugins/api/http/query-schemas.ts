@@ -8,7 +8,7 @@ import { EXPECTED_ANCHOR } from "../../../shared/isolate/anchor.ts";
 import { PAGE_SIZE_MAX } from "../../../shared/protocol/list-entries.ts";
 import { quote } from "../../../shared/quote.ts";
 import { BadRequest } from "../../../worker/engine/errors.ts";
-import { dropUndefined } from "../../../worker/remote/limit-request.ts";
+import { dropUndefined } from "../../../worker/remote/parse-input.ts";
 import { DATE_FORMAT } from "../../common/dates.ts";
 import { listQuerySchema } from "../lists/list-schemas.ts";
 

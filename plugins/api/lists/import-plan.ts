@@ -34,7 +34,8 @@ import {
 } from "../../../worker/operations/commands/ineffective-commands.ts";
 import { Counter, lookUp } from "../../../worker/operations/counter.ts";
 import { BLOCK_SECONDS_MAX, OVERRIDE_SECONDS_MAX } from "../../../worker/operations/request-bounds.ts";
-import { OVERRIDE_LIMIT, parseInput } from "../../../worker/remote/limit-request.ts";
+import { OVERRIDE_LIMIT } from "../../../worker/remote/command-request.ts";
+import { parseInput } from "../../../worker/remote/parse-input.ts";
 import { parseDate } from "../../common/dates.ts";
 import type { Target } from "./credit-import.ts";
 import { planRetirement } from "./earlier-site-bans.ts";

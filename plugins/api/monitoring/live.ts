@@ -15,7 +15,7 @@ import type { ResolvedConfig } from "../../../worker/engine/config/config.ts";
 import { hasPlugin } from "../../../worker/engine/hooks/plugin-list.ts";
 import { openHubSocket } from "../../../worker/engine/hub/socket.ts";
 import type { WaitUntilContext } from "../../../worker/engine/owners/wait-until.ts";
-import type { ClientSelector } from "../../../worker/remote/limit-request.ts";
+import type { ClientSelector } from "../../../worker/remote/command-request.ts";
 import { summarizeRules } from "../../../worker/remote/rule-summaries.ts";
 import { GUESS_RULE_VERSION } from "../auth/guesses.ts";
 import type { TokenKind } from "../auth/permissions.ts";
