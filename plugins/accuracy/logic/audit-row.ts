@@ -3,7 +3,8 @@
 import * as v from "valibot";
 import { decode, encode } from "../../../shared/protocol/codec.ts";
 import { count, length, positive, time } from "../../../shared/protocol/fields.ts";
-import { policySchema, type RulePolicy } from "../../../shared/protocol/policy.ts";
+import type { RulePolicy } from "../../../shared/protocol/policy.ts";
+import { storedPolicySchema } from "../../../shared/protocol/stored-policy.ts";
 import type { Spending } from "../../../shared/spending.ts";
 import { durationMs, type EpochMs, epochMs, later, NEVER, windowEnd } from "../../../shared/time.ts";
 import { type AuditedKey, createAuditedKey } from "./audited-key.ts";
@@ -47,7 +48,7 @@ const keySchema = v.object({
 const legacyKeySchema = v.object({ ...keyFields, exact: v.object({ meter: v.object({ window: count }) }) });
 
 const stateSchema = v.object({
-  policy: policySchema,
+  policy: storedPolicySchema,
   stepMs: v.pipe(positive, v.transform(durationMs)),
   totals: v.object({ admitted: count, over: count, under: count, worst: count, bound: count }),
   trustedFrom: time,
@@ -94,16 +95,11 @@ export function decodeAudit(bytes: unknown): AuditState | undefined {
   const { keys, sources, demands, ...rest } = decoded.value;
   return {
     ...rest,
-    policy: convertPolicy(rest.policy),
     demands: new DemandTracker(demands),
     sources: new Map(sources),
     keys: new Map(keys.map(([tag, key]) => [tag, deserializeKey(key, rest.policy)])),
   };
 }
-
-/** Preview 1 stored an exact rule with `reserve`, and with a threshold that did not apply. */
-const convertPolicy = ({ reserve, ...policy }: RulePolicy): RulePolicy =>
-  reserve === undefined ? policy : { ...policy, threshold: 1, grace: 0 };
 
 function deserializeKey(
   key: StoredKey | v.InferOutput<typeof legacyKeySchema>,

@@ -21,6 +21,7 @@ import { at } from "../../support/test-owner.ts";
 const HOUR = 3_600_000;
 const NOW = at(1_000);
 const RULE = "0123456789abcdef";
+const OTHER_RULE = "fedcba9876543210";
 const getKey = (client: number): string => String(client).repeat(32);
 
 type Rows = Readonly<Record<string, unknown>>;
@@ -156,6 +157,20 @@ const CASES: readonly [name: string, rows: Rows, read: (kv: Kv) => unknown, expe
     { "network-bans:1": { id: "b", bans: [createNetworkBan(3, at(HOUR))] } },
     readNetworks,
     expectNetworks([3], [createNetworkBan(3, at(HOUR))]),
+  ],
+  [
+    "networks without their groups",
+    {
+      "network-bans": { bans: [createNetworkBan(1, at(HOUR))], list: { id: "a.0", bans: [] } },
+      "network-bans:1": {
+        bans: [{ ...createNetworkBan(2, at(HOUR)), rule: "api", ruleVersion: OTHER_RULE }],
+      },
+    },
+    (kv) => new NetworkStore({ kv }).groups,
+    [
+      { version: RULE, isNetwork: true },
+      { rule: "api", version: OTHER_RULE, isNetwork: true },
+    ],
   ],
   [
     "a row for each report",

@@ -39,7 +39,6 @@ export const policy = fc.record(
     lease: fc.double({ min: 0.001, max: 1, noNaN: true }),
     grace: positive,
     burst: positive,
-    reserve: fc.record({ sources: positive, each: positive, claimed: fc.nat() }),
     blockForMs: fc.nat().map(durationMs),
   },
   { requiredKeys: ["version", "name", "algorithm", "limit", "grid"] },

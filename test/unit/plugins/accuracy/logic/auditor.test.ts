@@ -146,15 +146,18 @@ describe("the accuracy of a fixed window", () => {
     const rule = createRule();
     const policy = buildPolicy(rule, { lengthMs: rule.window, offsetMs: durationMs(0) });
     const reserve = { sources: 4, each: 3, claimed: 0 };
-    for (const reported of [
+    for (const stored of [
       { ...policy, reserve },
       { ...policy, threshold: 1 },
     ]) {
       const audit = new AuditFixture(rule);
       audit.auditor = new Auditor();
-      const first = { source: "first", seq: 1, rule: reported, stepMs: durationMs(1_000), windows: [] };
+      const first = { source: "first", seq: 1, rule: policy, stepMs: durationMs(1_000), windows: [] };
       audit.deliver(encodeReport(first), at(-1));
-      audit.auditor = new Auditor(decodeAudit(encodeAudit(audit.auditor.state ?? fail())));
+      const opened =
+        decodeAudit(encodeAudit({ ...(audit.auditor.state ?? fail()), policy: stored })) ?? fail();
+      // The converted state is stored again, and must open too.
+      audit.auditor = new Auditor(decodeAudit(encodeAudit(opened)) ?? fail());
       audit.observe("a", 10, { at: at(0) }).observe("b", 1, { at: at(1_000) });
       expect(audit.getTotals()).toMatchObject({ over: 1, bound: 0 });
     }
