@@ -7,13 +7,13 @@ const SITE = { match: { path: "/**" }, limit: 2, window: "1h", deadline: "10s" }
 const LIST = [{ name: "site", ...SITE }];
 const STRICT = { site: { ...SITE, strict: true } };
 
-const CONVERT = /Onecount cannot start: .*onecount convert.* 0\.10\.0/;
-const USE_EXACT = /Onecount cannot start: .*strict.* exact = true/;
+const NO_TABLE = /Onecount cannot start: RULES: expected .*got a list/;
+const UNKNOWN_FIELD = /Onecount cannot start: rule .*site.*strict/;
 const REMOVED_FORMS = [
-  { form: "a list", rules: LIST, advice: CONVERT },
-  { form: "a list as JSON text", rules: JSON.stringify(LIST), advice: CONVERT },
-  { form: "`strict`", rules: STRICT, advice: USE_EXACT },
-  { form: "`strict` in JSON text", rules: JSON.stringify(STRICT), advice: USE_EXACT },
+  { form: "a list", rules: LIST, advice: NO_TABLE },
+  { form: "a list as JSON text", rules: JSON.stringify(LIST), advice: NO_TABLE },
+  { form: "`strict`", rules: STRICT, advice: UNKNOWN_FIELD },
+  { form: "`strict` in JSON text", rules: JSON.stringify(STRICT), advice: UNKNOWN_FIELD },
 ];
 const MISTAKES = [
   ...REMOVED_FORMS,
@@ -57,13 +57,13 @@ describe.each(Object.entries(WORKERS))("in workerd, a Worker from %s", (_entry, 
     expect(await getOutcome(startInWorkerd(writeProject(code, { site: SITE })))).toBe("200,200,429");
   });
 
-  it.each(MISTAKES)("does not start with $form, and says what to do", async ({ rules, advice }) => {
+  it.each(MISTAKES)("does not start with $form, and names the mistake", async ({ rules, advice }) => {
     expect(await getOutcome(startInWorkerd(writeProject(code, rules)))).toMatch(advice);
   });
 });
 
 it.each(REMOVED_FORMS.filter(({ rules }) => typeof rules !== "string"))(
-  "`wrangler dev` exits with $form, and prints what to do",
+  "`wrangler dev` exits with $form, and names the mistake",
   async ({ rules, advice }) => {
     const outcome = await getOutcome(
       startDevServer(writeProject(WORKERS.onecount, rules), bin("wrangler"), "dev"),

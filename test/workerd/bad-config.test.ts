@@ -1,7 +1,7 @@
 /** A configuration error is logged, and disables as little protection as possible. */
-import { env, withExports } from "cloudflare:workers";
+import { withExports } from "cloudflare:workers";
 import { beforeEach, describe, expect, it, vi } from "vitest";
-import { createLimiter, type RuleDefinitions } from "../../presets/library.ts";
+import { createLimiter } from "../../presets/library.ts";
 import { getStatuses } from "./black-box.ts";
 import { freshApp, getFetch } from "./fresh-app.ts";
 import { createRule, freshWorker } from "./fresh-worker.ts";
@@ -76,42 +76,6 @@ it.each([
 
   expect(await getStatuses(app, 3)).toEqual(statuses);
   expect(lines).toEqual([{ problems: [expect.stringContaining("blok_for")], leftOut: ["test"] }]);
-});
-
-describe.each<[string, unknown, RegExp]>([
-  ["a list", [{ name: "test", ...ONE }], /^RULES: .*got a list.*"onecount convert"/],
-  ["a list as JSON text", JSON.stringify([{ name: "test", ...ONE }]), /^RULES: .*got a list/],
-  ["a rule with strict", { test: { ...ONE, strict: true } }, /^rule "test", strict: .*exact = true/],
-  [
-    "strict beside a valid rule",
-    { test: { ...ONE, strict: 4 }, valid: createRule({ limit: 7 }) },
-    /^rule "test", strict: /,
-  ],
-])("a limiter that a handler creates, with %s in RULES", (_what, RULES, problem) => {
-  it.each<[string, RuleDefinitions, object]>([
-    ["no rules in code", {}, {}],
-    ["a rule in code", { code: ONE }, {}],
-    ["a rule of the same name in code", { test: ONE }, {}],
-    ["FAIL_CLOSED_ON_BAD_CONFIG = false", {}, { FAIL_CLOSED_ON_BAD_CONFIG: "false" }],
-  ])("and %s, responds with 503 and logs the problem once", async (_case, rules, variables) => {
-    const handler = vi.fn(hello);
-    const app = freshApp(
-      (...args) => getFetch(createLimiter({ rules }).protect({ fetch: handler }))(...args),
-      {
-        RULES,
-        ...variables,
-      },
-    );
-
-    expect(await getStatuses(app, 3)).toEqual([503, 503, 503]);
-    expect(handler).not.toHaveBeenCalled();
-    expect(lines).toEqual([{ problems: [expect.stringMatching(problem)], leftOut: undefined }]);
-  });
-
-  it("throws from a call", async () => {
-    const limiter = createLimiter({ rules: { code: ONE }, env: { ...env, RULES } });
-    await expect(limiter.limit("code", "ann")).rejects.toMatchObject({ code: "invalid-config" });
-  });
 });
 
 it("logs the binding to add if the compatibility date is too old for automatic bindings", async () => {

@@ -93,7 +93,7 @@ it("sends only the changes to an isolate that has the list, in another region to
     return (await socket.next()).networks ?? readList(socket);
   }
   await limiter.block("*", "172.16.0.0/24", "1h", { network: true });
-  const current = await watch("networks&tables=partial");
+  const current = await watch("networks");
   const whole = await readList(current);
 
   await limiter.block("*", "172.16.1.0/24", "1h", { network: true });
@@ -104,7 +104,7 @@ it("sends only the changes to an isolate that has the list, in another region to
   expect(await readList(current)).toEqual({ ...partial, bans: [ban] });
   expect(await readList(current)).toEqual({ ...partial, bans: [lift] });
 
-  expect(await readList(await watch(`networks=${whole.id}&tables=partial`))).toEqual({
+  expect(await readList(await watch(`networks=${whole.id}`))).toEqual({
     ...partial,
     bans: [ban, lift],
   });
