@@ -24,8 +24,7 @@ const skippedFilesReporter = {
  * Each of these files runs in a fresh isolate, which takes two seconds to start. The other workerd files share isolates.
  * A file belongs here if:
  * - it tests something that an isolate does only once, such as logging a warning;
- * - it leaves a broken configuration in the isolate;
- * - it needs a hub that has received no announcements.
+ * - it leaves a broken configuration in the isolate.
  */
 const FIRST_IN_ISOLATE = [
   "test/workerd/bad-config.test.ts",
@@ -48,6 +47,7 @@ const inWorkerd = {
     "test/workerd/capture-console.ts",
     "test/workerd/vitest-patches.ts",
     "test/workerd/log-budget.ts",
+    "test/workerd/end-of-test.ts",
   ],
   testTimeout: 60_000,
   // Otherwise Vitest forwards a Durable Object's logs from that object's own context, and waits for them forever.

@@ -15,7 +15,7 @@ import { HONO_PACKAGE } from "./hono-package.ts";
  */
 const ENTRIES = [
   "worker/index.ts",
-  "test/workerd/{capture-console,vitest-patches,log-budget}.ts",
+  "test/workerd/{capture-console,vitest-patches,log-budget,end-of-test}.ts",
   "test/workerd/**/*.test.ts",
 ];
 /** As entry points, these move into chunks. Otherwise they are part of a test file, and of its source map. */

@@ -13,7 +13,7 @@ import { FRAMEWORKS, freshApp, getFetch } from "./fresh-app.ts";
 const rule = { limit: 2, window: "30d", deadline: "10s" } as const;
 const handler = (): Response => new Response("ok");
 
-/** Every test has its own counters, because Durable Objects outlive it. */
+/** Each call has its own secret, and therefore its own limiter and counters. */
 const createEnv = (variables: object = {}) => ({
   ...env,
   RULES: undefined,

@@ -63,7 +63,7 @@ export const FRAMEWORKS: Readonly<Record<string, (options: LimiterOptions, callb
  * @param overrides bindings and variables that replace those; `undefined` removes one
  */
 export function freshApp(fetch: Fetch, overrides: Record<string, unknown> = {}): App {
-  // Durable Objects outlive a test, so each test gets its own secret, and therefore its own counters.
+  // Each application gets its own secret, and therefore its own limiter and counters.
   const bindings = {
     ...env,
     RULES: undefined,

@@ -72,13 +72,11 @@ it("whatever spelling of an IP address a command accepts, the client's next requ
 });
 
 describe.each<Command>(["block", "import"])("%s", (command) => {
-  // A network stays banned under the next test's KEY_SECRET.
-  const subnet = command === "block" ? 1 : 2;
   it.each([
     ["203.0.113.7/32", "203.0.113.7"],
     ["ip=203.0.113.7/32", "203.0.113.7"],
-    [`100.99.${subnet}.0/24`, `100.99.${subnet}.7`],
-    [`3fff:${subnet}::/48`, `3fff:${subnet}:0:5::7`],
+    ["100.99.1.0/24", "100.99.1.7"],
+    ["3fff:1::/48", "3fff:1:0:5::7"],
     ["2001:db8::7/128", "2001:db8::7"],
     ["203.0.113.10:443", "203.0.113.10"],
     ["[2001:db8::7]:443", "2001:db8::7"],
@@ -86,7 +84,8 @@ describe.each<Command>(["block", "import"])("%s", (command) => {
     const { ban, isRejected } = await createOperator();
     for (const rule of ["address", "token"]) {
       // Only the ban of a network also rejects the requests that have an API key.
-      const isPartial = command === "block" && rule === "token" && key.endsWith(":443");
+      const namesClient = key.startsWith("ip=") || key.endsWith(":443");
+      const isPartial = command === "block" && rule === "token" && namesClient;
       expect(await ban(command, rule, key)).toEqual(
         isPartial ? expect.stringContaining("header:x-api-key") : undefined,
       );

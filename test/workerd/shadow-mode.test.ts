@@ -23,7 +23,7 @@ interface Setup {
   readonly mode?: "shadow" | "off";
 }
 
-/** Durable Objects outlive a test, so each limiter has its own rule name and secret. */
+/** Each limiter has its own rule name and secret. */
 async function start({ fields, variables, mode }: Setup) {
   const name = createRuleName();
   let isReachable = true;

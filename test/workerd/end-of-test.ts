@@ -1,0 +1,25 @@
+/**
+ * Ends a test's limiters and Durable Objects with that test. Each test has its own secret, which the hubs take for
+ * another deployment. They would keep them all, and send the growing list to every limiter that is still connected.
+ */
+import { reset } from "cloudflare:test";
+import { AsyncLocalStorage } from "node:async_hooks";
+import { aroundEach } from "vitest";
+
+const currentTest = new AsyncLocalStorage<{ hasEnded: boolean }>();
+
+aroundEach(async (runTest) => {
+  // A limiter's background work runs in the context of the test runner, which the runtime never cancels.
+  const { setTimeout } = globalThis;
+  globalThis.setTimeout = ((callback: (...args: unknown[]) => void, ms?: number, ...args: unknown[]) => {
+    const starter = currentTest.getStore();
+    return setTimeout(() => starter?.hasEnded || callback(...args), ms);
+  }) as typeof setTimeout;
+
+  const test = { hasEnded: false };
+  await currentTest.run(test, runTest);
+
+  test.hasEnded = true;
+  globalThis.setTimeout = setTimeout;
+  await reset();
+});
