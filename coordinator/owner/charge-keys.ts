@@ -7,8 +7,8 @@
  * The week comes first, so that the alarm finds the expired rows without reading the others.
  */
 
-import { SWEEP_INTERVAL } from "../../shared/owner/accounts.ts";
-import { IDEMPOTENCY_TTL } from "../../shared/protocol/commands.ts";
+import { getAccountName, SWEEP_INTERVAL } from "../../shared/owner/accounts.ts";
+import { type Command, type CommandRefusal, IDEMPOTENCY_TTL } from "../../shared/protocol/commands.ts";
 import { after, type EpochMs, epochMs } from "../../shared/time.ts";
 import type { Kv } from "../kv.ts";
 
@@ -60,6 +60,24 @@ export function checkChargeKey(
   return Object.keys(rows[1] as AmountsById).length >= ROW_KEYS_MAX ? "too-many-charges" : undefined;
 }
 
+/** Returns the command, which says whether it repeats a charge, or the refusal of a charge whose key cannot be used. */
+export function markDuplicateCharge(
+  kv: Kv,
+  command: Command,
+  now: EpochMs,
+): Command | { readonly error: CommandRefusal } {
+  const { action } = command;
+  if (action.kind !== "charge" || action.id === undefined) {
+    return command;
+  }
+
+  const status = checkChargeKey(kv, getAccountName(command), action.id, action.amount, now);
+  const isDuplicate = status === "duplicate";
+  return status === undefined || isDuplicate
+    ? { ...command, action: { ...action, isDuplicate } }
+    : { error: status };
+}
+
 /** Returns when the alarm has to delete the key. */
 export function addChargeKey(kv: Kv, account: string, id: string, amount: number, now: EpochMs): EpochMs {
   const week = getWeek(now);
@@ -67,6 +85,15 @@ export function addChargeKey(kv: Kv, account: string, id: string, amount: number
   kv.put(name, { ...readRow(kv, name), [id]: amount });
   return getExpiry(week);
 }
+
+/** Calls `addChargeKey` if the command is a new charge with a key. */
+export const storeChargeKey = (kv: Kv, command: Command, now: EpochMs): EpochMs | undefined => {
+  const { action } = command;
+  const hasNewKey = action.kind === "charge" && action.id !== undefined && !action.isDuplicate;
+  return hasNewKey
+    ? addChargeKey(kv, getAccountName(command), action.id as string, action.amount, now)
+    : undefined;
+};
 
 function findOldestRow(kv: Kv): string | undefined {
   const [oldest] = kv.list({ prefix: PREFIX, limit: 1 });

@@ -34,9 +34,9 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: "a ban is lost when its owner restarts",
     edit: {
-      file: "shared/owner/commands/commands.ts",
+      file: "shared/owner/commands/steps.ts",
       find: "store: true, announcement:",
-      replace: 'store: action.kind !== "block", announcement:',
+      replace: 'store: command.action.kind !== "block", announcement:',
     },
     check: "ban",
   },

@@ -48,6 +48,8 @@ export const legacyFields = {
   meter: v.exactOptional(meterSchema),
   /** Version 0.4.0 stored the end of a renewed claim here. */
   longClaimUntil: v.exactOptional(time, NEVER),
+  /** In a row without `warned`, the end of the window in which the only level of `warn_at` was announced. */
+  warnedUntil: v.exactOptional(time, NEVER),
 };
 
 /** A decoded row. Of its current fields, this file only asks whether they are missing. */
@@ -85,6 +87,12 @@ export function upgradeAccount(
   }
   account.announced = { ...announced, claimedUntil: later(announced.claimedUntil, row.longClaimUntil) };
   endUnreportedGrants(account);
+  if (account.warned === undefined && row.warnedUntil !== NEVER) {
+    // The row does not say under which limit. As no limit exceeds this one, only a command rearms the level.
+    account.warned = [
+      { level: policy.warnAt ?? 0, until: row.warnedUntil, limit: Number.MAX_SAFE_INTEGER, used: 0 },
+    ];
+  }
 
   if (creditRecord !== undefined && creditRecord.holds === undefined) {
     holdReservedCredits(account);

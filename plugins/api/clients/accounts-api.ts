@@ -8,17 +8,14 @@ import { IP_PREFIX } from "../../../shared/request/address.ts";
 import { WHOLE_SITE } from "../../../shared/rules/lists/site-bans.ts";
 import { commandSite, parseAddress } from "../../../worker/operations/bans/site-commands.ts";
 import type { Scope } from "../../../worker/operations/call.ts";
-import {
-  command,
-  commandUnlogged,
-  listTargets,
-} from "../../../worker/operations/commands/client-commands.ts";
+import { command, commandUnlogged } from "../../../worker/operations/commands/client-commands.ts";
 import {
   type ClientCall,
   type ClientCommand,
   type ClientOutcome,
   hasQuota,
 } from "../../../worker/operations/commands/command-results.ts";
+import { listTargets } from "../../../worker/operations/commands/command-targets.ts";
 import { type Counter, lookUp } from "../../../worker/operations/counter.ts";
 import { parseBlock, parseKey, parseOverride } from "../../../worker/remote/command-request.ts";
 import type { AccountState } from "../../../worker/remote/results.ts";

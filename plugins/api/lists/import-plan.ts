@@ -25,13 +25,13 @@ import {
   resolveSiteTarget,
   toSiteCommand,
 } from "../../../worker/operations/bans/site-commands.ts";
-import { assertOverrideFits } from "../../../worker/operations/commands/client-commands.ts";
 import { toOverrideLimit } from "../../../worker/operations/commands/command-results.ts";
 import {
   findBypass,
   findPartialBan,
   findPartialOverlap,
 } from "../../../worker/operations/commands/ineffective-commands.ts";
+import { assertOverrideFits } from "../../../worker/operations/commands/send-command.ts";
 import { Counter, lookUp } from "../../../worker/operations/counter.ts";
 import { BLOCK_SECONDS_MAX, OVERRIDE_SECONDS_MAX } from "../../../worker/operations/request-bounds.ts";
 import { OVERRIDE_LIMIT } from "../../../worker/remote/command-request.ts";

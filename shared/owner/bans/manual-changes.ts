@@ -18,7 +18,8 @@ export function forgetClient(account: Account, now: EpochMs): void {
   account.credits = undefined;
   account.transfers = undefined;
   account.idempotency = undefined;
-  account.links = undefined;
+  account.notes = undefined;
+  account.peers = undefined;
   account.carried = undefined;
 }
 

@@ -1,6 +1,6 @@
 /** A survey asks all isolates to report their usage, before a command that depends on the complete count. */
 
-import { type Command, type CommandAction, isCreditMark } from "../../protocol/commands.ts";
+import type { ActionByKind, Command, CommandAction } from "../../protocol/commands.ts";
 import type { Announcement } from "../../protocol/messages.ts";
 import type { RulePolicy } from "../../protocol/policy.ts";
 import { isExactPolicy } from "../../rules/bounds/bound.ts";
@@ -9,7 +9,7 @@ import type { Account } from "../account.ts";
 import { buildAnnouncement } from "../announcements.ts";
 import { getHeldCost } from "../leases/leases.ts";
 import { countUsage } from "../quota/quota.ts";
-import { isRefund } from "./adjustments.ts";
+import { getTraits } from "./table.ts";
 
 /**
  * Builds an announcement that asks every isolate to report its usage. Both inspecting and resetting an
@@ -29,14 +29,13 @@ export function buildSurvey(account: Account, now: EpochMs, overLimitUntil?: Epo
  * @param account the client's account, if it has one
  */
 export function needsSurvey({ action, rule }: Command, account: Account | undefined, now: EpochMs): boolean {
-  if (isCreditMark(action) || knowsAllUsage(rule, account, now)) {
+  const { survey } = getTraits(action);
+  if (survey === "none" || knowsAllUsage(rule, account, now)) {
     return false;
   }
-  const refundCost = getRefundCost(action);
-  if (refundCost === undefined) {
-    return action.kind === "peek" || action.kind === "reset" || action.kind === "adjust";
-  }
-  return account === undefined || countUsage(account, [], now) < refundCost;
+  return (
+    survey !== "for-refund" || account === undefined || countUsage(account, [], now) < getRefundCost(action)
+  );
 }
 
 /**
@@ -56,13 +55,8 @@ function knowsAllUsage(rule: RulePolicy, account: Account | undefined, now: Epoc
   return !isQuotaHeld && leases.getOpenCharges(now).length === 0 && overload === undefined;
 }
 
-/** Returns the cost that an action refunds, or `undefined` if it is no refund. */
-function getRefundCost(action: CommandAction): number | undefined {
-  if (action.kind === "adjust") {
-    return isRefund(action) ? action.amount : undefined;
-  }
-  return action.kind === "refund" ? action.cost : undefined;
-}
+const getRefundCost = (action: CommandAction): number =>
+  "amount" in action ? action.amount : (action as ActionByKind<"refund">).cost;
 
 /**
  * For a set count, asks every isolate that the owner knows to return its lease. Before the count is set,
@@ -73,6 +67,6 @@ export const addRecall = (
   { leases }: Account,
   action?: CommandAction,
 ): Announcement =>
-  action?.kind === "adjust" && action.type === "set-count"
+  action !== undefined && getTraits(action).recallsLeases
     ? { ...announcement, recall: [...leases.all.keys()] }
     : announcement;

@@ -1,5 +1,5 @@
 /**
- * Converts idempotency records to and from their form in rows and transfers. Version 0.10.0 accepts no fifth field, so
+ * Converts idempotency records to and from their form in rows and transfers. A stored record has four fields, so
  * the expiry time of credits is stored as the amount of a second record.
  */
 import { epochMs } from "../../time.ts";

@@ -1,19 +1,11 @@
-/**
- * What an account remembers about the credits that have arrived or left. Like the credits, the log is stored among
- * the idempotency records of the row (`credits/record.ts`).
- */
+/** What an account remembers about the credits that have arrived or left. */
 
-import * as v from "valibot";
 import { FOREVER } from "../../forever.ts";
-import { tryParseJson } from "../../json.ts";
 import { CREDIT_REFUND_TTL } from "../../protocol/credits.ts";
-import { parseTransferId, type TransferLog, transferLogSchema } from "../../protocol/transfer.ts";
+import { parseTransferId, type TransferLog } from "../../protocol/transfer.ts";
 import { after, type EpochMs, later, NEVER } from "../../time.ts";
-import { type Account, getIdempotencyExpiry, type IdempotencyRecord } from "../account.ts";
+import type { Account } from "../account.ts";
 import { getCreditsExpiry } from "./credits.ts";
-import { encodePurchases } from "./purchase-records.ts";
-
-const RECORD_ID = "transfers";
 
 /** Returns the times that identify the account's balance, and the balances that were added to it. */
 export const listOrigins = ({ credits }: Account): number[] => [
@@ -59,28 +51,4 @@ export function getBalanceExpiry(account: Account): EpochMs {
     return FOREVER;
   }
   return later(getCreditsExpiry(account), transfers ? after(transfers.changedAt, CREDIT_REFUND_TTL) : NEVER);
-}
-
-/** Returns the account's idempotency records, followed by its log. */
-export function encodeRecords(account: Account, now: EpochMs): readonly IdempotencyRecord[] | undefined {
-  const records =
-    getIdempotencyExpiry(account) > now ? encodePurchases(account.idempotency ?? []) : undefined;
-  if (account.transfers === undefined || getBalanceExpiry(account) <= now) {
-    return records;
-  }
-  return [...(records ?? []), [RECORD_ID, JSON.stringify(account.transfers), 0, NEVER]];
-}
-
-/** Moves the log from a decoded account's records to its field `transfers`. Returns false if it is unreadable. */
-export function extractTransferLog(account: Account): boolean {
-  const record = account.idempotency?.find(([id]) => id === RECORD_ID);
-  if (record === undefined) {
-    return true;
-  }
-  const parsed = v.safeParse(transferLogSchema, tryParseJson(record[1]));
-  if (parsed.success) {
-    account.transfers = parsed.output;
-  }
-  account.idempotency = account.idempotency?.filter((other) => other !== record);
-  return parsed.success;
 }

@@ -7,13 +7,13 @@ import type { SharedEntries, SharedUsage } from "../../protocol/entries.ts";
 import { LIMIT_MAX } from "../../rules/parsing/rule-schema.ts";
 import type { Spending } from "../../spending.ts";
 import { type EpochMs, later } from "../../time.ts";
-import type { Account, IdempotencyRecord } from "../account.ts";
+import type { Account, IdempotencyRecord, StoredRecord } from "../account.ts";
 import { applyRaisedLimit, applyTopUp } from "../commands/adjustments.ts";
 import { getMovedId, listRecords } from "../commands/idempotency.ts";
 import { moveCreditPeriodEnd } from "../credits/credits.ts";
 import { addCarriedUsage, carry } from "../quota/carried-usage.ts";
 import { getPeriodEnd, getUsedQuota } from "../quota/quota.ts";
-import { ADOPTED_COUNT, ADOPTED_SUM, ADOPTED_TOP_UP, listNotes, readAmount, writeRecords } from "./notes.ts";
+import { ADOPTED_COUNT, ADOPTED_SUM, ADOPTED_TOP_UP, listNotes, readAmount, writeNotes } from "./notes.ts";
 
 export function adoptUsage(account: Account, { entries, source }: ActionByKind<"adopt">, now: EpochMs): void {
   const { usage, calendar } = entries;
@@ -33,7 +33,7 @@ export function adoptUsage(account: Account, { entries, source }: ActionByKind<"
   // If either count includes that of a third account, or of the other one, their sum would have that part twice.
   const mayOverlap = usage.isMerged || listNotes(account, ADOPTED_COUNT, now).some(([other]) => other !== id);
   const cost = mayOverlap ? Math.min(added, usage.count - count) : added;
-  writeRecords(account, [[id, ADOPTED_COUNT, usage.count, usage.until]], now);
+  writeNotes(account, [[id, ADOPTED_COUNT, usage.count, usage.until]], now);
   if (cost > 0) {
     addCarriedUsage(account, listNewestUsage(account, usage, cost, now), usage.until, now);
   }
@@ -78,10 +78,10 @@ export function adoptTopUps(
   const amount = Math.max(0, Math.min(total, LIMIT_MAX - (account.topUp?.amount ?? 0)));
 
   const sum = readAmount(account, ADOPTED_SUM, now) + amount;
-  writeRecords(
+  writeNotes(
     account,
     [
-      ...added.map(({ id, amount, until }): IdempotencyRecord => [id, ADOPTED_TOP_UP, amount, until]),
+      ...added.map(({ id, amount, until }): StoredRecord => [id, ADOPTED_TOP_UP, amount, until]),
       [ADOPTED_SUM, ADOPTED_SUM, sum, getPeriodEnd(account.policy, now)],
     ],
     now,
@@ -105,6 +105,6 @@ export function adoptKeys(account: Account, { keys }: SharedEntries, now: EpochM
     return isKnown || until <= now ? [] : [[movedId, "moved", amount, until]];
   });
   if (added.length > 0) {
-    writeRecords(account, added, now);
+    account.idempotency = [...listRecords(account, now), ...added].sort((a, b) => a[3] - b[3]);
   }
 }

@@ -13,8 +13,8 @@ export type EntryEffect = "none" | "stored" | "unbans" | "other";
 const describeAnnounced = (account: Account, now: EpochMs): string =>
   JSON.stringify([getManualState(account, now), getBannedUntil(account), account.topUp]);
 
-const describeStored = ({ idempotency = [], links, handedOver, policy }: Account): string =>
-  JSON.stringify([idempotency, links, handedOver, policy.calendar]);
+const describeStored = ({ idempotency = [], notes = [], peers, handedOver, policy }: Account): string =>
+  JSON.stringify([idempotency, notes, peers, handedOver, policy.calendar]);
 
 export function applyEntryAction(account: Account, action: EntryAction, now: EpochMs): EntryEffect {
   if (action.kind === "share") {

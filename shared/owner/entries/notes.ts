@@ -1,11 +1,7 @@
-/**
- * What an account remembers about the entries that it has shared or adopted. The notes are stored among the idempotency
- * records, because they have to outlast a write by an owner of version 0.10.0, and expire in the same way.
- */
+/** What an account remembers about the entries that it has shared or adopted. */
 import { IDEMPOTENCY_TTL } from "../../protocol/commands.ts";
 import { after, type EpochMs } from "../../time.ts";
-import type { Account, IdempotencyRecord } from "../account.ts";
-import { listRecords } from "../commands/idempotency.ts";
+import type { Account, StoredRecord } from "../account.ts";
 
 /** A ban or an override that the account has shared or adopted. */
 export const SEEN = "seen";
@@ -16,23 +12,24 @@ export const ADOPTED_SUM = "adopted-sum";
 /** The highest count of another account that has been merged into this one. */
 export const ADOPTED_COUNT = "adopted-count";
 
-export const isNote = ([, type]: IdempotencyRecord): boolean => type === SEEN || type.startsWith("adopted-");
+const listAll = ({ notes = [] }: Account, now: EpochMs): StoredRecord[] =>
+  notes.filter(([, , , until]) => until > now);
 
-export const listNotes = (account: Account, noteType: string, now: EpochMs): IdempotencyRecord[] =>
-  listRecords(account, now).filter(([, type]) => type === noteType);
+export const listNotes = (account: Account, noteType: string, now: EpochMs): StoredRecord[] =>
+  listAll(account, now).filter(([, type]) => type === noteType);
 
-/** Returns the amount of a record, or 0 if there is none. */
+/** Returns the amount of a note, or 0 if there is none. */
 export const readAmount = (account: Account, id: string, now: EpochMs): number =>
-  listRecords(account, now).find(([other]) => other === id)?.[2] ?? 0;
+  listAll(account, now).find(([other]) => other === id)?.[2] ?? 0;
 
-/** Adds records, or replaces those with the same ID. */
-export function writeRecords(account: Account, records: readonly IdempotencyRecord[], now: EpochMs): void {
-  const byId = new Map([...listRecords(account, now), ...records].map((record) => [record[0], record]));
-  account.idempotency = [...byId.values()].sort((a, b) => a[3] - b[3]);
+/** Adds notes, or replaces those with the same ID. */
+export function writeNotes(account: Account, notes: readonly StoredRecord[], now: EpochMs): void {
+  const byId = new Map([...listAll(account, now), ...notes].map((note) => [note[0], note]));
+  account.notes = [...byId.values()].sort((a, b) => a[3] - b[3]);
 }
 
 export function deleteNote(account: Account, id: string): void {
-  account.idempotency = account.idempotency?.filter(([other]) => other !== id);
+  account.notes = account.notes?.filter(([other]) => other !== id);
 }
 
 export const listSeen = (account: Account, now: EpochMs): string[] =>
@@ -43,7 +40,7 @@ export function markSeen(account: Account, ids: readonly string[], now: EpochMs)
   const seen = listSeen(account, now);
   const added = ids.filter((id) => !seen.includes(id));
   if (added.length > 0) {
-    writeRecords(
+    writeNotes(
       account,
       added.map((id) => [id, SEEN, 0, after(now, IDEMPOTENCY_TTL)]),
       now,

@@ -15,7 +15,6 @@ import {
   ADOPTED_SUM,
   ADOPTED_TOP_UP,
   deleteNote,
-  isNote,
   listNotes,
   listSeen,
   readAmount,
@@ -39,7 +38,7 @@ export function describeEntries(stored: Account | undefined, now: EpochMs): Shar
   }
 
   const account = projectAccount(stored, now);
-  const { autoBan, policy, handedOver, links = [] } = account;
+  const { autoBan, policy, handedOver, peers: links = [] } = account;
   const override = getManualOverride(account, now);
   return {
     ban: getManualBan(account, now),
@@ -55,8 +54,7 @@ export function describeEntries(stored: Account | undefined, now: EpochMs): Shar
   };
 }
 
-const toKey = (record: IdempotencyRecord): StoredRecord[] =>
-  isNote(record) ? [] : [[record[0], record[1], record[2], record[3]]];
+const toKey = (record: IdempotencyRecord): StoredRecord[] => [[record[0], record[1], record[2], record[3]]];
 
 function listTopUps(account: Account, now: EpochMs): SharedEntries["topUps"] {
   const adopted = listNotes(account, ADOPTED_TOP_UP, now).map(([id, , amount, until]) => ({
@@ -83,8 +81,8 @@ function describeUsage(account: Account, now: EpochMs): SharedEntries["usage"] {
 }
 
 export function addLinks(account: Account, added: readonly AccountAddress[]): void {
-  const byHash = new Map([...(account.links ?? []), ...added].map((link) => [link.hash, link]));
-  account.links = [...byHash.values()].slice(-LINKS_MAX);
+  const byHash = new Map([...(account.peers ?? []), ...added].map((link) => [link.hash, link]));
+  account.peers = [...byHash.values()].slice(-LINKS_MAX);
 }
 
 /** An entry that has changed since it was shared stays as it is. */
@@ -114,7 +112,7 @@ export function handOver(
   for (const id of ids) {
     deleteNote(account, id);
   }
-  account.links = undefined;
+  account.peers = undefined;
   // No erasure can find the account once it has left the lists.
   account.label = getManualState(account, now) && account.label;
 }

@@ -4,7 +4,7 @@
  */
 import { ALGORITHMS } from "../../algorithms/table.ts";
 import type { QueueSlotResult } from "../../protocol/command-result.ts";
-import type { ActionByKind, CommandAction } from "../../protocol/commands.ts";
+import type { ActionByKind } from "../../protocol/commands.ts";
 import { REVOKE_TIMEOUT, type StatedLimit } from "../../protocol/messages.ts";
 import { getCapacity } from "../../rules/bounds/capacity.ts";
 import { getDefaultHold } from "../../rules/costs/default-hold.ts";
@@ -30,11 +30,6 @@ import {
 } from "../quota/quota.ts";
 import { reduceCharge, takeExpiredSlot } from "./expired-slots.ts";
 import { getChargeTime, type QueueSlot } from "./slot-queue.ts";
-
-export type QueueAction = ActionByKind<"acquire" | "settle">;
-
-export const isQueueAction = (action: CommandAction): action is QueueAction =>
-  action.kind === "acquire" || action.kind === "settle";
 
 export interface QueueOutcome {
   readonly step: AccountStep;

@@ -8,7 +8,7 @@ import type { RulePolicy } from "../../protocol/policy.ts";
 import type { QuotaWarning } from "../../protocol/quota-warning.ts";
 import { getCapacity } from "../../rules/bounds/capacity.ts";
 import { type Spending, sumCosts } from "../../spending.ts";
-import { type DurationMs, durationMs, type EpochMs, later, NEVER } from "../../time.ts";
+import { type DurationMs, durationMs, type EpochMs, NEVER } from "../../time.ts";
 import type { Account, WarnedLevel } from "../account.ts";
 import { getAlgorithm } from "./algorithms.ts";
 import { getPeriodEnd, getQuota, omitCharges } from "./quota.ts";
@@ -41,15 +41,11 @@ function measureUsage(account: Account, open: readonly Spending[], now: EpochMs)
 }
 
 /** Returns the levels that were announced in a window that has not ended. */
-function listWarned({ policy, warned, warnedUntil }: Account, usage: Usage, now: EpochMs): WarnedLevel[] {
-  // Version 0.10.0 stores only the end, for the lowest level.
-  const all = warned ?? [{ level: policy.warnAt ?? 0, until: warnedUntil, ...usage }];
-  return all.filter(({ until }) => until > now);
-}
+const listWarned = ({ warned = [] }: Account, now: EpochMs): WarnedLevel[] =>
+  warned.filter(({ until }) => until > now);
 
 function setWarned(account: Account, warned: readonly WarnedLevel[]): void {
   account.warned = warned.length > 0 ? warned : undefined;
-  account.warnedUntil = warned.map(({ until }) => until).reduce(later, NEVER);
 }
 
 /**
@@ -61,11 +57,12 @@ const isOutgrown = ({ level, used, limit: formerLimit }: WarnedLevel, { limit }:
 
 /** Call this after a command has added quota or replaced the count. The levels above the usage can be announced again. */
 export function rearmWarnings(account: Account, now: EpochMs): void {
-  if (account.warnedUntil <= now) {
+  const warned = listWarned(account, now);
+  if (warned.length === 0) {
     return;
   }
   const usage = measureUsage(account, [], now);
-  const reached = listWarned(account, usage, now).filter(({ level }) => hasReached(level, usage));
+  const reached = warned.filter(({ level }) => hasReached(level, usage));
   setWarned(account, reached);
 }
 
@@ -94,7 +91,7 @@ export function takeDueWarnings(
   const open = leases.getOpenCharges(now);
   const usage = measureUsage(account, open, now);
   const { used, limit } = usage;
-  const warned = listWarned(account, usage, now).map((record) =>
+  const warned = listWarned(account, now).map((record) =>
     isOutgrown(record, usage) ? record : { ...record, used, limit: Math.max(limit, record.limit) },
   );
 

@@ -1,5 +1,4 @@
 /** The manual commands for one client that have become durable. */
-import { isReleaseAction } from "../../../shared/owner/commands/commands.ts";
 import type { CommandAction } from "../../../shared/protocol/commands.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { type EpochMs, NEVER } from "../../../shared/time.ts";
@@ -59,7 +58,7 @@ export class CommandHistory {
   /** @param aheadMs how far the owner's clock is ahead */
   take(action: CommandAction, { at, granted }: Reset, aheadMs: number): void {
     this.standing = this.apply(this.standing, action);
-    if (isReleaseAction(action)) {
+    if (action.kind === "reset" || action.kind === "unblock") {
       this.resets.push({ at, granted });
     }
     if (action.kind !== "override") {

@@ -7,7 +7,6 @@ import type { Client } from "../../../shared/isolate/clients/client.ts";
 import type { Decision } from "../../../shared/isolate/decision.ts";
 import type { Account } from "../../../shared/owner/account.ts";
 import { type Accounts, getAccountName } from "../../../shared/owner/accounts.ts";
-import { isReleaseAction } from "../../../shared/owner/commands/commands.ts";
 import type { RuleChange } from "../../../shared/protocol/change.ts";
 import type { CommandAction } from "../../../shared/protocol/commands.ts";
 import type { LeaseReply, LeaseRequest } from "../../../shared/protocol/messages.ts";
@@ -266,7 +265,7 @@ export class GroundTruth extends Observer {
     const { held, orders, rule } = history;
     const since = at - rule.window - this.getErrorSince(history, at - 2 * rule.window) - CLOCK_ROUNDING_MS;
     orders.take(command.action, { at, granted: held.getAt(at, since).reserved }, clock.aheadMs);
-    if (isReleaseAction(command.action)) {
+    if (command.action.kind === "reset" || command.action.kind === "unblock") {
       held.forgive(at);
     }
   }

@@ -8,7 +8,7 @@ export const BILLING_MUTANTS: readonly Mutant[] = [
     name: "a duplicate adjustment is applied again",
     edits: [
       edit(
-        "owner/commands/commands.ts",
+        "owner/commands/handlers.ts",
         "const triggers = isRefund(",
         "applyAdjustment(account, action, now);\n  const triggers = isRefund(",
       ),
@@ -31,7 +31,7 @@ export const BILLING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "the row lacks the idempotency keys",
-    edits: [edit("owner/credits/transfer-log.ts", "getIdempotencyExpiry(account) > now ?", "now < 0 ?")],
+    edits: [edit("owner/row-records.ts", "getIdempotencyExpiry(account) > now ?", "now < 0 ?")],
     caughtBy: ["write-ahead"],
     ...NO_FAULTS,
   },
@@ -71,9 +71,9 @@ export const BILLING_MUTANTS: readonly Mutant[] = [
     seed: 4,
     edits: [
       edit(
-        "owner/commands/commands.ts",
+        "owner/commands/steps.ts",
         "const announced = ",
-        'const announced = action.kind === "adjust" || ',
+        'const announced = command.action.kind === "adjust" || ',
       ),
     ],
     caughtBy: ["limit-no-false-rejections"],

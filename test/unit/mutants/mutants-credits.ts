@@ -36,7 +36,7 @@ export const CREDIT_MUTANTS: readonly Mutant[] = [
   createMutant(
     "the row lacks the credits",
     3,
-    edit("owner/credits/record.ts", "if (account.credits === undefined) {", "if (account.key) {"),
+    edit("owner/row-records.ts", "credits && encodeCredits(account, credits)", "undefined"),
     ["sleep"],
   ),
   createMutant(

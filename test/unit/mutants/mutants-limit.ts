@@ -277,7 +277,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     seed: 41_820,
     edits: [
       edit(
-        "owner/commands/commands.ts",
+        "owner/commands/handlers.ts",
         "later(account.costDeniedUntil, sentOverLimitUntil)",
         "account.costDeniedUntil",
       ),

@@ -116,7 +116,7 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
   {
     name: "a command is acknowledged without being stored",
     trace: "write-ahead",
-    edits: [edit("owner/commands/commands.ts", "store: true, announcement:", "store: false, announcement:")],
+    edits: [edit("owner/commands/steps.ts", "store: true, announcement:", "store: false, announcement:")],
     caughtBy: ["bans-enforced", "no-false-rejections", "write-ahead", "max-overshoot"],
     faults: ["command", "sleep"],
   },
@@ -124,9 +124,9 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
     name: "a manual unblock or reset is not announced",
     edits: [
       edit(
-        "owner/commands/commands.ts",
+        "owner/commands/steps.ts",
         "const announced = ",
-        "const announced = isReleaseAction(action) || ",
+        'const announced = ["reset", "unblock"].includes(command.action.kind) || ',
       ),
     ],
     caughtBy: ["no-false-rejections"],

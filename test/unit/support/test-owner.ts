@@ -4,9 +4,9 @@
  */
 
 import type { Account } from "../../../shared/owner/account.ts";
+import { inspectAccount } from "../../../shared/owner/account-status.ts";
 import { Accounts, getAccountName, type OwnerEffects } from "../../../shared/owner/accounts.ts";
 import type { AccountEvent } from "../../../shared/owner/announcements.ts";
-import { inspectAccount } from "../../../shared/owner/commands/commands.ts";
 import type { CommandAction, CommandReply, CommandResult } from "../../../shared/protocol/commands.ts";
 import type {
   Announcement,

@@ -1,142 +1,29 @@
-import type { CommandAction } from "../../../shared/protocol/commands.ts";
+/** Runs a command such as `block` or `reset` for a client, including its linked counters, and writes the audit log. */
+
 import { isNetworkHash } from "../../../shared/protocol/network-bans.ts";
 import { quote } from "../../../shared/quote.ts";
-import { getMaxReplacementLimit } from "../../../shared/rules/bounds/capacity.ts";
 import { PREFLIGHT_PREFIXES } from "../../../shared/rules/keys/request-key.ts";
-import { findUngroupedKey, resolveExplicitKey } from "../../../shared/rules/keys/supplied-key.ts";
-import { screenCall } from "../../../shared/rules/lists/allow-deny.ts";
-import { isWithinClient, parseNetwork } from "../../../shared/rules/lists/network.ts";
-import type { FoundBan } from "../../../shared/rules/lists/network-table.ts";
-import { SITE_VERSION, WHOLE_SITE } from "../../../shared/rules/lists/site-bans.ts";
-import type { Rule } from "../../../shared/rules/rule.ts";
-import { formatDuration } from "../../../shared/time.ts";
-import { UNLIMITED } from "../../../shared/unlimited.ts";
-import { BadRequest, Unavailable } from "../../engine/errors.ts";
-import { callOwner } from "../../engine/owners/command.ts";
-import type { RuleHandle } from "../../engine/rule-handle.ts";
-import {
-  addEarlierVersions,
-  commandNetworks,
-  describeMissed,
-  joinResults,
-  listNetworkTargets,
-  type NetworkTarget,
-  TOO_MANY_NETWORKS,
-  toNetworkAccount,
-  toNetworkCommand,
-} from "../bans/network-commands.ts";
-import { commandSite, findSiteBans, listRuleCalls } from "../bans/site-commands.ts";
-import { resolveCall, type Scope } from "../call.ts";
+import { parseNetwork } from "../../../shared/rules/lists/network.ts";
+import { WHOLE_SITE } from "../../../shared/rules/lists/site-bans.ts";
+import { Unavailable } from "../../engine/errors.ts";
+import { commandSite, listRuleCalls } from "../bans/site-commands.ts";
+import type { Scope } from "../call.ts";
 import { Counter, lookUp } from "../counter.ts";
 import { LIBRARY } from "../front-ends.ts";
-import {
-  type Candidates,
-  createKeyError,
-  listCandidates,
-  pickInUse,
-  rankUse,
-  warnIneffective,
-} from "../keys/candidates.ts";
-import { warnIfUnmatched } from "../keys/unmatched-keys.ts";
+import { pickInUse, rankUse } from "../keys/candidates.ts";
 import { describeDuration, describeKeys, runAudited } from "./audit.ts";
 import {
-  ANNOUNCEMENT_WAIT_MS,
   BAN_MAY_BE_MISSED,
   type ClientCall,
   type ClientCommand,
   type ClientOutcome,
   type CounterOutcome,
-  describeAccount,
-  describeBans,
-  getReason,
-  hasKeptLongerBan,
   toAction,
 } from "./command-results.ts";
-import { sendToAllGroups } from "./earlier-entries.ts";
-import {
-  describeAllowedClient,
-  findAllowList,
-  findBypass,
-  findCoveringList,
-  findPartialBan,
-  findPartialOverlap,
-} from "./ineffective-commands.ts";
-
-type Group<Item> = readonly [Item, ...Item[]];
-
-/** Returns, for each candidate of the key, the rule's counter and those of its plans. */
-export function listTargets(scope: Scope, call: ClientCall, order?: ClientCommand): Group<Group<Counter>> {
-  const { isOperator } = scope.caller.frontEnd;
-  const handles = scope.rules.listCounters(call.rule);
-  const setsEntry = order !== undefined && "seconds" in order;
-
-  // Version 0.5.0 has stored entries for keys that only `limit` can count, such as `all=global`.
-  const isCountedOnly = (handle: RuleHandle): boolean =>
-    !lookUp(handle, call.key) && resolveExplicitKey(handle.extractor, call.key) !== undefined;
-  const isLookup = isOperator && (setsEntry || !handles.every(isCountedOnly));
-  if (isLookup && !call.byHash) {
-    for (const handle of handles) {
-      if (!lookUp(handle, call.key)) {
-        throw createKeyError(handle, call.key);
-      }
-    }
-  }
-
-  const ungrouped = findUngroupedKey(scope.rules.listByName(call.rule)[0].extractor, call.key);
-  const candidates = [...listCandidates(scope, call, isLookup || ungrouped !== undefined)];
-  // An entry from 0.3.0 can be read and lifted. A new one applies to the network.
-  if (ungrouped && order && !setsEntry && !candidates.some(({ key }) => key === ungrouped)) {
-    candidates.push(resolveCall(scope, { ...call, key: ungrouped }, true));
-  }
-
-  // Rules of several limiters can share a name without sharing their kind of key.
-  return candidates.map((candidate) =>
-    handles.map((handle) => candidate.with({ limit: "unknown" }, handle)).filter(({ isValid }) => isValid),
-  ) as readonly (readonly Counter[])[] as Group<Group<Counter>>;
-}
-
-type Targets = Group<Group<Counter | NetworkTarget>>;
-
-async function listCommandTargets(scope: Scope, call: ClientCall, order: ClientCommand): Promise<Targets> {
-  const { background, rules, caller } = scope;
-  const [handle] = rules.listByName(call.rule);
-  const { rule } = handle;
-  const range = parseNetwork(call.key);
-
-  // Catch up with the hub, because a new or idle isolate may not have the current networks and temporary changes.
-  // A ban is too urgent to wait for them.
-  const needsHub =
-    range ||
-    (caller.frontEnd.isOperator &&
-      (order.kind === "inspect" || screenCall({ ...call, rule }).addresses.length > 0));
-  if (needsHub && !("seconds" in order)) {
-    await handle.limiter.catchUpFully(background);
-  }
-
-  const [network, ...others] = listNetworkTargets(scope, call, order);
-  const isSmall = range && isWithinClient(range, rule);
-  const listClient = (): Group<Group<Counter>> =>
-    listTargets(scope, { ...call, key: call.key.replace(/^(?:ip=)?(.*)\/.*/, "ip=$1") }, order);
-  if (network !== undefined) {
-    if (!isSmall || order.kind === "block") {
-      return [[network, ...others]];
-    }
-    // A range within one client may have been banned as that client too, and as a key of its own.
-    const groups = [...listClient(), ...(lookUp(handle, call.key) ? listTargets(scope, call, order) : [])];
-    return [[network, ...others], ...new Map(groups.map((group) => [group[0].hash, group])).values()];
-  }
-
-  const targets = listTargets(scope, call, order);
-  const [[first]] = targets;
-  // In code, a range within one client, such as `203.0.113.9/32`, is a key of its own. A ban reaches the client too.
-  const reachesClient =
-    (order.kind === "block" || order.kind === "unban") &&
-    isSmall &&
-    !first.isLookup &&
-    `${rule.key}` === "ip" &&
-    first.isMisleading;
-  return reachesClient ? [...listClient(), ...targets] : targets;
-}
+import { type Group, listCommandTargets, type ResolvedCommand, type Targets } from "./command-targets.ts";
+import { checkKey, findIneffectiveChange, findOverlap, joinWarnings } from "./command-warnings.ts";
+import { describeAllowedClient, findAllowList } from "./ineffective-commands.ts";
+import { sendToAll, sendToCounter } from "./send-command.ts";
 
 /** Under `ipv4_prefix`, a ban of the client's range is the client's own ban. Returns true if there was one to lift. */
 async function liftOwnRange(scope: Scope, call: ClientCall, target: Counter): Promise<boolean> {
@@ -187,15 +74,6 @@ async function liftPreflightBans(scope: Scope, targets: Targets, order: ClientCo
     counters.map((counter) => sendToCounter(scope, counter, action, undefined)),
   );
   return outcomes.some(({ account }) => account.found);
-}
-
-/** A command whose targets have been found. */
-interface ResolvedCommand {
-  readonly scope: Scope;
-  readonly call: ClientCall;
-  readonly order: ClientCommand;
-  readonly targets: Targets;
-  readonly getWindowScope: () => Scope;
 }
 
 /**
@@ -336,52 +214,6 @@ async function repeatForHash({
   return command(scope, { ...call, byHash: true }, order, getWindowScope);
 }
 
-/** Returns the outcome's warning. If it has none, this warns about a key that looks like a mistake. */
-async function checkKey(
-  { scope, order, targets }: ResolvedCommand,
-  { counters, warning }: ClientOutcome,
-): Promise<string | undefined> {
-  const [[first]] = targets;
-  if (warning !== undefined || !(first instanceof Counter)) {
-    return warning;
-  }
-
-  const accounts = counters.map(({ account }) => account);
-  return warnIfUnmatched(scope, targets.flat() as readonly unknown[] as Candidates, order.kind, accounts);
-}
-
-/** Returns a warning if a change does not have its whole effect on requests. */
-function findIneffectiveChange(resolved: ResolvedCommand, outcome: ClientOutcome): string | undefined {
-  const { call, order, targets } = resolved;
-  const [[first]] = targets;
-  const warn = (reason: string | undefined) => reason && warnIneffective(first.rule, reason);
-
-  const bypasses = listCandidateTargets(resolved).map((target) =>
-    findBypass(target, order.kind, "seconds" in order),
-  );
-  const isBanByKey = order.kind === "block" && !call.byHash && first instanceof Counter;
-  return (
-    warn(bypasses.find(Boolean)) ?? outcome.warning ?? (isBanByKey ? warn(findPartialBan(first)) : undefined)
-  );
-}
-
-/** Returns a warning if an allow list exempts some of the IP addresses of a ban. */
-function findOverlap(resolved: ResolvedCommand): string | undefined {
-  return resolved.order.kind === "block"
-    ? listCandidateTargets(resolved).map(findPartialOverlap).find(Boolean)
-    : undefined;
-}
-
-/** Returns one target for each candidate of a client's key. For a hash or a network, it returns only the first. */
-function listCandidateTargets({ call, targets }: ResolvedCommand): readonly (Counter | NetworkTarget)[] {
-  const [[first]] = targets;
-  const isByKey = !call.byHash && first instanceof Counter;
-  return isByKey ? targets.map(([target]) => target) : [first];
-}
-
-const joinWarnings = (warnings: readonly (string | undefined)[]): string | undefined =>
-  warnings.filter(Boolean).join(". Also, ") || undefined;
-
 /** A client that has never used a rule with a limit of 0 is not being rejected by it. */
 const isRejecting = ({ result, account }: CounterOutcome): boolean =>
   !result.success && (result.reason !== "limit" || account.count > 0 || account.override !== null);
@@ -478,189 +310,4 @@ function summarize(groups: readonly Group<CounterOutcome>[]): ClientOutcome {
     keptLongerBan: groups.flat().some(({ keptLongerBan }) => keptLongerBan) || undefined,
     found: found.length > 0 ? found.includes(true) : undefined,
   };
-}
-
-/** If only some owners carry out a command, it has partly taken effect. So this throws `Unavailable` then. */
-async function sendToAll(
-  scope: Scope,
-  targets: Targets,
-  order: ClientCommand,
-  who: string | undefined,
-): Promise<readonly Group<CounterOutcome>[]> {
-  const action = toAction(order);
-  for (const { rule } of targets.flat()) {
-    assertOverrideFits(rule, action);
-  }
-
-  const sent = targets.map((group) =>
-    group.map((target) =>
-      target instanceof Counter
-        ? sendToCounter(scope, target, action, who, getReason(order))
-        : sendToNetwork(scope, target, action, who, getReason(order)),
-    ),
-  );
-  const results = await Promise.allSettled(sent.flat());
-  const errors = results.flatMap((result): unknown[] =>
-    result.status === "rejected" ? [result.reason] : [],
-  );
-  if (errors.length === 0) {
-    return Promise.all(sent.map((group) => Promise.all(group))) as never;
-  }
-
-  const error = errors.find((reason) => !(reason instanceof BadRequest)) ?? errors[0];
-  if (error instanceof BadRequest && errors.length < results.length) {
-    throw new Unavailable(`the call took effect for only some plans: ${error.message}`);
-  }
-  throw error;
-}
-
-async function sendToNetwork(
-  scope: Scope,
-  target: NetworkTarget,
-  action: CommandAction,
-  who: string | undefined,
-  reason?: string,
-): Promise<CounterOutcome> {
-  const { background, caller } = scope;
-  const { handle, rule, hash } = target;
-  const stamp = "until" in action && { stamp: handle.createStamp(caller.by, who, reason) };
-  const order = toNetworkCommand(target, { ...action, ...stamp });
-  if (order.kind !== "ban" || !order.keepsLonger) {
-    await handle.limiter.catchUpFully(background);
-  }
-  const reply = await commandNetworks(scope, addEarlierVersions(target, order));
-  const { ban, found } = joinResults(reply.results);
-  if (order.kind === "ban" && ban === undefined) {
-    throw new BadRequest(target.network ? TOO_MANY_NETWORKS : "key: no banned network has this hash");
-  }
-
-  const account = { ...toNetworkAccount(target, ban), ...(order.kind === "lift" && { found }) };
-  const range = parseNetwork(account.key);
-  const findBans = (): readonly FoundBan[] =>
-    range ? handle.limiter.networks.findByRange(rule, range, Date.now()) : [];
-  const isOwn = ({ network }: FoundBan): boolean => network === range?.text;
-  if (caller.frontEnd.waitsForBan) {
-    await handle.limiter.waitForHub(
-      (now) => findBans().some(isOwn) === (account.bannedUntil ?? 0) > now,
-      Date.now() + ANNOUNCEMENT_WAIT_MS,
-      background,
-    );
-  }
-
-  const siteWide =
-    range && handle.limiter.siteBans.isEnforced
-      ? findSiteBans(handle.limiter, range.text, { ruleVersion: SITE_VERSION, network: range.text })
-      : [];
-  const allowList = findCoveringList(rule, range);
-  const wider = allowList ? [] : [...findBans().filter((other) => !isOwn(other)), ...siteWide];
-  const isAllowed = allowList !== undefined || (!handle.isEnforced && siteWide.length === 0);
-  const outcome = describeAccount(rule, account, hash, isAllowed || undefined, wider);
-
-  const status =
-    allowList && order.kind === "read"
-      ? describeAllowedClient(allowList)
-      : describeBans("range", wider, action);
-  return {
-    ...outcome,
-    warning: describeMissed(reply) ?? status,
-    keptLongerBan: hasKeptLongerBan(action, account.bannedUntil),
-  };
-}
-
-/**
- * Sends a command that only reads. An owner learns of a plan's new limit from the next request under that plan, so a client
- * with a plan may be read again under it.
- */
-export async function readCounter(
-  { env, rules, background }: Scope,
-  target: Counter,
-  action: CommandAction,
-): Promise<Awaited<ReturnType<typeof callOwner>> & { readonly counter: Counter }> {
-  const read = async (counter: Counter) => {
-    const send = () => callOwner(env, counter.rule, counter.named, action, background);
-    return { ...(await sendToAllGroups({ env, background }, counter, action, send)), counter };
-  };
-
-  const reply = await read(target);
-  const { plan, limit } = reply.result;
-  const handle = rules
-    .listByName(target.rule.name)
-    .find(({ rule }) => rule.sharesId && rule.plan?.name === plan);
-  if (handle === undefined || plan === undefined) {
-    return reply;
-  }
-
-  const counter = target.with({}, handle);
-  return handle.change || handle.rule.limit !== limit ? read(counter) : { ...reply, counter };
-}
-
-async function sendToCounter(
-  scope: Scope,
-  target: Counter,
-  action: CommandAction,
-  who: string | undefined,
-  reason?: string,
-): Promise<CounterOutcome> {
-  const { env, background, caller } = scope;
-  const { handle, rule, named, hash } = target;
-  const stamp = "until" in action && { stamp: handle.createStamp(caller.by, who, reason) };
-
-  // Connect to the hub, because only a connected isolate receives the survey, and shows the owner its own usage.
-  if (action.kind === "peek" && target.hasCounted) {
-    handle.limiter.listen(background);
-  }
-  const stamped = { ...action, ...stamp };
-  const send = () => callOwner(env, rule, named, stamped, background);
-  const { result, links, counter } =
-    action.kind === "peek"
-      ? await readCounter(scope, target, action)
-      : { ...(await sendToAllGroups(scope, target, stamped, send)), counter: target };
-  if (stamp) {
-    target.markListed();
-  }
-
-  if (action.kind === "block") {
-    const giveUpAt = Math.min(action.until, Date.now() + ANNOUNCEMENT_WAIT_MS);
-    if (caller.frontEnd.waitsForBan) {
-      await handle.limiter.waitForHub(
-        (now) => target.record?.lease.blocks.isBanned(now),
-        giveUpAt,
-        background,
-      );
-    }
-  } else if (action.kind !== "peek") {
-    target.forgetRejection();
-  }
-
-  const plan = rule.plan?.name;
-  const bans = await target.findNetworkBans(background);
-  const account = { ...result, ...(plan !== undefined && { plan }) };
-  // A site-wide ban also applies under a rule that is not enforced.
-  const isAllowed = (!counter.handle.isEnforced && bans.length === 0) || target.checkAccessLists();
-  const outcome = describeAccount(rule, account, hash, isAllowed, bans);
-  return {
-    ...outcome,
-    counter,
-    links,
-    warning: describeBans("client", bans, action),
-    keptLongerBan: hasKeptLongerBan(action, account.bannedUntil),
-  };
-}
-
-/**
- * Rejects an override before anything is sent. Otherwise one plan's owner could refuse it while another
- * applies it.
- */
-export function assertOverrideFits(rule: Rule, action: CommandAction): void {
-  if (action.kind !== "override" || action.limit === null || action.limit === UNLIMITED) {
-    return;
-  }
-
-  const { name, window } = rule;
-  const max = getMaxReplacementLimit(rule);
-  if (action.limit > max) {
-    throw new BadRequest(
-      `limit: expected at most ${max} for the ${formatDuration(window)} window of the rule ${quote(name)}, got ${action.limit}`,
-    );
-  }
 }

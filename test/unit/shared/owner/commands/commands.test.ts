@@ -7,7 +7,7 @@ import { Feed } from "../../../../../shared/hub/feed.ts";
 import { BlockState } from "../../../../../shared/isolate/bans/blocks.ts";
 import { LocalLimits } from "../../../../../shared/isolate/clients/local-limits.ts";
 import { getBannedUntil } from "../../../../../shared/owner/account.ts";
-import { BLOCK_MAX, OVERRIDE_MAX } from "../../../../../shared/owner/commands/commands.ts";
+import { BLOCK_MAX, OVERRIDE_MAX } from "../../../../../shared/owner/commands/handlers.ts";
 import { getAccountExpiry } from "../../../../../shared/owner/leases/lease-requests.ts";
 import { ROW_RETENTION_MAX } from "../../../../../shared/owner/row.ts";
 import { retainAnnouncement } from "../../../../../shared/protocol/announcements.ts";

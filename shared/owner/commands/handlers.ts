@@ -1,0 +1,391 @@
+/** The handlers of the commands in `table.ts`. */
+
+import { scaleOverride } from "../../entries/override-rate.ts";
+import { FOREVER } from "../../forever.ts";
+import type { CommandResult } from "../../protocol/command-result.ts";
+import type {
+  ActionByKind,
+  Adjustment,
+  Command,
+  CommandRefusal,
+  EntryAction,
+} from "../../protocol/commands.ts";
+import { getEntryId } from "../../protocol/entries.ts";
+import { getMaxLimit } from "../../rules/bounds/capacity.ts";
+import type { DurationMs } from "../../time.ts";
+import { after, durationMs, type EpochMs, later, NEVER } from "../../time.ts";
+import { UNLIMITED } from "../../unlimited.ts";
+import { type Account, getBannedUntil, type Override } from "../account.ts";
+import { inspectAccount, peek } from "../account-status.ts";
+import type { AnnouncementTriggers } from "../announcements.ts";
+import { applyBan, applyOverride, forgetClient, liftBans, resetAccount } from "../bans/manual-changes.ts";
+import { applyTransferStep } from "../credits/transfer.ts";
+import { applyEntryAction } from "../entries/entry-actions.ts";
+import { deleteNote } from "../entries/notes.ts";
+import { acquireSlot, type QueueOutcome, refundLostSlot, settleSlot } from "../queue/queue-commands.ts";
+import { noteAnchor } from "../quota/anchor.ts";
+import { adoptRuleChange } from "../quota/change.ts";
+import { expireOverdue } from "../quota/charges.ts";
+import { getUsedQuota } from "../quota/quota.ts";
+import { applyRequestLimit, viewAccount } from "../quota/request-limit.ts";
+import {
+  applyAdjustment,
+  applyRefund,
+  describeHoldings,
+  hasOnlySetCount,
+  isRefund,
+  validateAmount,
+} from "./adjustments.ts";
+import { applyCharge, takeBackLeases, validateCharge } from "./charge.ts";
+import { checkIdempotencyKey } from "./idempotency.ts";
+
+import {
+  beginChange,
+  type CommandOutcome,
+  commitChange,
+  confirmUnchanged,
+  getBanEffect,
+  isReleased,
+  keepLimitAndAnchor,
+  keepPlan,
+  refuse,
+  replyUnchanged,
+  type StateBeforeChange,
+} from "./steps.ts";
+
+/**
+ * How far in the future a manual block or override may end, unless it is permanent. With the two windows that
+ * follow, the row lives up to 150 days.
+ */
+export const BLOCK_MAX: DurationMs = durationMs(90 * 86_400_000);
+export const OVERRIDE_MAX: DurationMs = durationMs(90 * 86_400_000);
+
+export function handlePeek(
+  account: Account,
+  command: Command,
+  { cost, forTransfer }: ActionByKind<"peek">,
+  now: EpochMs,
+): CommandOutcome {
+  if (forTransfer) {
+    // The account may be inactive, so the command's rule may have other periods.
+    expireOverdue(account, now);
+    return replyUnchanged(inspectAccount(account, now));
+  }
+  const request = cost === undefined ? keepPlan(account, command) : command;
+  if (command.rule.plan === account.policy.plan) {
+    adoptRuleChange(account, command.change, now);
+  }
+  // Otherwise an expired reservation would be shown as held until the next lease request.
+  expireOverdue(account, now);
+  const result = peek(viewAccount(account, request, now), cost, now);
+  const omitsPlan = result.plan === undefined && account.policy.plan !== undefined;
+  const isSetCount = cost !== undefined && hasOnlySetCount(account, result.count, now);
+  return replyUnchanged({ ...result, ...(omitsPlan && { omitsPlan }), ...(isSetCount && { isSetCount }) });
+}
+
+export function handleAcquire(
+  account: Account,
+  command: Command,
+  action: ActionByKind<"acquire">,
+  now: EpochMs,
+): CommandOutcome {
+  const isLimitChanged = applyRequestLimit(account, command, now);
+  const isRefunded =
+    command.call.isRepeat === true && refundLostSlot(account, action, command.call.sentAt, now);
+  return replyWithSlot(
+    account,
+    acquireSlot(account, action, command, now),
+    isLimitChanged || isRefunded,
+    now,
+  );
+}
+
+export function handleSettle(
+  account: Account,
+  command: Command,
+  action: ActionByKind<"settle">,
+  now: EpochMs,
+): CommandOutcome {
+  const isLimitChanged = applyRequestLimit(account, keepPlan(account, command), now);
+  return replyWithSlot(account, settleSlot(account, action, now), isLimitChanged, now);
+}
+
+/** Resets the counter, and lifts an automatic ban. A manual ban stays. */
+export function handleReset(account: Account, command: Command, _: unknown, now: EpochMs): CommandOutcome {
+  const { wasOverLimit } = beginChange(account, keepPlan(account, command), now);
+  const wasAutoBanned = (account.autoBan?.until ?? NEVER) > now;
+  const found = wasOverLimit || wasAutoBanned || getUsedQuota(account, now).cost > 0;
+  noteAnchor(account, command.rule, now, true);
+  return commitReset(account, command, found, now);
+}
+
+export function handleUnblock(account: Account, command: Command, _: unknown, now: EpochMs): CommandOutcome {
+  const { wasBanned, wasOverLimit } = beginChange(account, keepPlan(account, command), now);
+  liftBans(account, now);
+  return commitReset(account, command, wasOverLimit || wasBanned, now);
+}
+
+export function handleForget(account: Account, command: Command, _: unknown, now: EpochMs): CommandOutcome {
+  beginChange(account, keepPlan(account, command), now);
+  forgetClient(account, now);
+  return commitReset(account, command, true, now, true);
+}
+
+function commitReset(
+  account: Account,
+  command: Command,
+  found: boolean,
+  now: EpochMs,
+  isErasure = false,
+): CommandOutcome {
+  resetAccount(account, now);
+  const effect = getBannedUntil(account) > now ? "other" : "releases";
+  const buildResult = () => ({ ...inspectAccount(account, now), found });
+  return commitChange(account, command, { command: effect }, buildResult, now, isErasure);
+}
+
+export function handleUnban(account: Account, command: Command, _: unknown, now: EpochMs): CommandOutcome {
+  beginChange(account, keepPlan(account, command), now);
+  const found = getBannedUntil(account) > now;
+  liftBans(account, now);
+  const buildResult = () => ({ ...inspectAccount(account, now), found });
+  // This is announced even without a ban, so that a repeat reaches hubs that missed the first announcement.
+  return commitChange(account, command, { command: found ? "unbans" : "other" }, buildResult, now);
+}
+
+export function handleBlock(
+  account: Account,
+  command: Command,
+  action: ActionByKind<"block">,
+  now: EpochMs,
+): CommandOutcome {
+  const error = validateEndTime(action.until, BLOCK_MAX, now);
+  if (error !== undefined) {
+    return refuse(error);
+  }
+  const before = beginChange(account, keepPlan(account, command), now);
+  const buildResult = () => inspectAccount(account, now);
+  // An import can set an entry again that has been lifted.
+  deleteNote(account, getEntryId("ban", action));
+  if (!applyBan(account, action)) {
+    return confirmUnchanged(buildResult());
+  }
+  const effect = isReleased(account, before, now) ? "releases" : getBanEffect(account, now);
+  return commitChange(account, command, { command: effect }, buildResult, now);
+}
+
+export function handleOverride(
+  account: Account,
+  command: Command,
+  stated: ActionByKind<"override">,
+  now: EpochMs,
+): CommandOutcome {
+  const action = scaleAction(stated, account);
+  const error = action.limit === null ? undefined : validateOverride(account, action, now);
+  if (error !== undefined) {
+    return refuse(error);
+  }
+  const before = beginChange(account, keepPlan(account, command), now);
+  const removal = action.limit === null && {
+    found: account.override !== undefined && account.override.byCode !== true,
+  };
+  const buildResult = () => ({ ...inspectAccount(account, now), ...removal });
+  // The account stores a limit from code in the same field, and a manual removal must keep it.
+  if (removal && !removal.found) {
+    return confirmUnchanged(buildResult());
+  }
+  if (action.limit !== null) {
+    deleteNote(account, getEntryId("override", action));
+  }
+  applyOverride(account, action, now);
+  const effect = isReleased(account, before, now) ? "releases" : "other";
+  return commitChange(account, command, { command: effect }, buildResult, now);
+}
+
+export function handleRefund(
+  account: Account,
+  command: Command,
+  { cost }: ActionByKind<"refund">,
+  now: EpochMs,
+): CommandOutcome {
+  const before = beginChange(account, keepPlan(account, command), now);
+  return commitRefund(
+    account,
+    command,
+    before,
+    detectNoChange(account, now, () => applyRefund(account, cost, now)),
+    now,
+  );
+}
+
+export function handleCharge(
+  account: Account,
+  command: Command,
+  { amount, isDuplicate }: ActionByKind<"charge">,
+  now: EpochMs,
+): CommandOutcome {
+  if (isDuplicate || amount === 0) {
+    beginChange(account, keepLimitAndAnchor(command), now);
+    return confirmUnchanged({ ...peek(account, 1, now), ...(isDuplicate && { duplicate: true }) });
+  }
+  const error = validateCharge(account, amount, now);
+  if (error !== undefined) {
+    return refuse(error);
+  }
+
+  // A background job may not know the client's plan.
+  beginChange(account, command.codeLimit === undefined ? keepPlan(account, command) : command, now);
+  applyCharge(account, amount, now);
+  const buildResult = (): CommandResult => ({ ...peek(account, 1, now), turn: { state: "settled" } });
+  return commitChange(account, command, { isRevocation: takeBackLeases(account, now) }, buildResult, now);
+}
+
+export function handleTransfer(
+  account: Account,
+  command: Command,
+  { step }: ActionByKind<"transfer">,
+  now: EpochMs,
+): CommandOutcome {
+  beginChange(account, keepLimitAndAnchor(command), now);
+  const error = applyTransferStep(account, step, now);
+  if (error !== undefined) {
+    return refuse(error);
+  }
+  return commitChange(account, command, { command: "other" }, () => inspectAccount(account, now), now);
+}
+
+export function handleEntryAction(
+  account: Account,
+  command: Command,
+  action: EntryAction,
+  now: EpochMs,
+): CommandOutcome {
+  beginChange(account, keepLimitAndAnchor(command), now);
+  const effect = applyEntryAction(account, action, now);
+  const buildResult = () => ({ ...inspectAccount(account, now), found: effect !== "none" });
+  if (effect === "none") {
+    return replyUnchanged(buildResult());
+  }
+  return effect === "stored"
+    ? confirmUnchanged(buildResult())
+    : commitChange(account, command, { command: effect }, buildResult, now);
+}
+
+export function handleAdjustment(
+  account: Account,
+  command: Command,
+  action: Adjustment,
+  now: EpochMs,
+): CommandOutcome {
+  const keyStatus = checkIdempotencyKey(account, action, now);
+  if (keyStatus === "duplicate") {
+    return handleDuplicate(account, command, action, now);
+  }
+  // An adjustment with a limit from code stands for a request, so it knows the client's plan.
+  const isRequest = !isRefund(action) && command.codeLimit !== undefined;
+  const request = isRequest ? command : keepPlan(account, command);
+  // `viewAccount` would miss a temporary change that arrives with this command.
+  const view = { ...account };
+  applyRequestLimit(view, request, now);
+  const error = keyStatus ?? validateAmount(view, action, now);
+  if (error !== undefined) {
+    return refuse(error);
+  }
+  const before = beginChange(account, request, now);
+  if (action.type === "set-count") {
+    noteAnchor(account, command.rule, now, true);
+  }
+  const effect = detectNoChange(account, now, () => applyAdjustment(account, action, now));
+  if (isRefund(action)) {
+    return commitRefund(account, command, before, effect, now);
+  }
+  const buildResult = () => ({ ...peek(account, 1, now), ...(action.type === "remove-credits" && effect) });
+  return commitChange(account, command, { command: "other" }, buildResult, now);
+}
+
+/**
+ * Handles an adjustment that was applied before. It is announced again, because the owner may have crashed before it
+ * announced the first call.
+ */
+function handleDuplicate(
+  account: Account,
+  command: Command,
+  action: Adjustment,
+  now: EpochMs,
+): CommandOutcome {
+  const before = beginChange(account, keepLimitAndAnchor(command), now);
+  const triggers = isRefund(action) ? getRefundTriggers(account, before, now) : { command: "other" as const };
+  return commitChange(account, command, triggers, () => ({ ...peek(account, 1, now), duplicate: true }), now);
+}
+
+/** A command by hash can reach an account under an earlier id of its rule. */
+const scaleAction = (action: ActionByKind<"override">, { policy }: Account): ActionByKind<"override"> =>
+  (action.limit !== null && scaleOverride(action, policy)) || action;
+
+const replyWithSlot = (
+  account: Account,
+  { step, slotResult }: QueueOutcome,
+  isChanged: boolean,
+  now: EpochMs,
+): CommandOutcome => ({
+  reply: { result: { ...inspectAccount(account, now), turn: slotResult } },
+  step: { ...step, store: step.store || isChanged },
+});
+
+/** Makes a change, and returns `found: false` if the client's usage and credits are the same afterwards. */
+function detectNoChange(account: Account, now: EpochMs, change: () => void): Pick<CommandResult, "found"> {
+  const before = describeHoldings(account, now);
+  change();
+  return describeHoldings(account, now) === before ? { found: false } : {};
+}
+
+function commitRefund(
+  account: Account,
+  command: Command,
+  before: StateBeforeChange,
+  effect: Pick<CommandResult, "found">,
+  now: EpochMs,
+): CommandOutcome {
+  // A refund does not replace the client's plan, but its reply describes the plan that it names, if any.
+  const request = command.codeLimit === undefined ? keepPlan(account, command) : command;
+  const buildResult = () => ({ ...peek(viewAccount(account, request, now), 1, now), ...effect });
+  return commitChange(account, command, getRefundTriggers(account, before, now), buildResult, now);
+}
+
+function getRefundTriggers(
+  account: Account,
+  before: StateBeforeChange,
+  now: EpochMs,
+): AnnouncementTriggers | undefined {
+  // Returned credits change the limit that isolates report.
+  if (before.hadCredits) {
+    return { command: "other" };
+  }
+  if (isReleased(account, before, now)) {
+    return { command: "releases" };
+  }
+  // Any other refund matters only to isolates that reject the client. They may have cached the retry time of a large
+  // cost, or a block under another limit than the refund's, so the refund's own result cannot tell whether it ends.
+  const { sentOverLimitUntil, bannedUntil } = account.announced;
+  if (later(account.costDeniedUntil, sentOverLimitUntil) > now) {
+    return { command: "other" };
+  }
+  return bannedUntil > now ? {} : undefined;
+}
+
+function validateEndTime(until: EpochMs, maxMs: DurationMs, now: EpochMs): CommandRefusal | undefined {
+  // A command that arrives this late would cancel commands that were issued after it.
+  if (until <= now) {
+    return "until-passed";
+  }
+  return until > after(now, maxMs) && until !== FOREVER ? "until-too-far" : undefined;
+}
+
+function validateOverride(
+  { policy }: Account,
+  { limit, until }: Override,
+  now: EpochMs,
+): CommandRefusal | undefined {
+  const isTooLarge = limit !== UNLIMITED && limit > getMaxLimit(policy, policy.grid.lengthMs);
+  return validateEndTime(until, OVERRIDE_MAX, now) ?? (isTooLarge ? "limit-too-large" : undefined);
+}
