@@ -4,6 +4,7 @@ import type { QuotaWarning } from "../../../presets/library.ts";
 import { PREVIOUS } from "../../previous-release.ts";
 import { deploy, MINUTE } from "../support/deployment.ts";
 import { ADMIN_TOKEN, createFrontEnds } from "../support/front-ends.ts";
+import { COMMITS, loadRecording } from "./recording.ts";
 
 const quota = { match: false, limit: 1_000, limits: { pro: 10_000 }, window: "month", usage: true } as const;
 const rules = { user: quota, team: { ...quota, warn_at: [0.5, 0.8, 1], key_display: "plain" } } as const;
@@ -58,4 +59,23 @@ describe.skipIf(PREVIOUS === undefined)("beside 0.11.0", () => {
     await site.advance(MINUTE);
     expect(warnings.map(({ level }) => level)).toEqual([0.5, 0.8]);
   });
+});
+
+it("a warning that version 0.10.0 has stored without its level is not repeated", async () => {
+  const { site, code, warnings } = await start(undefined, undefined);
+  await loadRecording(site, {
+    name: "warning-without-level",
+    commit: COMMITS["0.10.0"],
+    async write() {
+      await site.redeploy({ rules: { team: { ...quota, warn_at: 0.5 } } });
+      await code("limit", "team", "42", { cost: 600 });
+      await site.advance(MINUTE);
+      expect(warnings).toHaveLength(1);
+    },
+  });
+
+  await code("limit", "team", "42", { cost: 100 });
+  expect(await code("limit", "team", "42", { cost: 100 })).toMatchObject({ used: 800 });
+  await site.advance(MINUTE);
+  expect(warnings.map(({ level }) => level)).toEqual([0.8]);
 });
