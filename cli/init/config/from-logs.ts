@@ -11,6 +11,7 @@ import type { FieldOptions } from "../../traffic/logs/fields/field-options.ts";
 import { DEFAULT_DESTINATION, findRulesDestination } from "../../traffic/propose/destination.ts";
 import { formatProposalReasons } from "../../traffic/propose/format.ts";
 import { proposeFromLogs } from "../../traffic/propose/logs.ts";
+import { SAMPLED, SAMPLED_ADVICE } from "../../traffic/propose/proposal.ts";
 import { getTrustedProxies } from "../../traffic/replay/rules.ts";
 import { refuse } from "../refusal.ts";
 
@@ -34,6 +35,10 @@ export async function proposeRules(
     target,
     readSiteAllowList(vars ?? {}, code?.sourceRules?.limiters),
   );
+  if (proposal.isSampled) {
+    refuse(SAMPLED, SAMPLED_ADVICE);
+  }
+
   const rules = proposal.rules.map(({ rule }) => rule);
   if (rules.length === 0) {
     refuse(

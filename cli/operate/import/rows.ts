@@ -35,6 +35,8 @@ export interface Table {
 export interface Cells {
   readonly number: number;
   readonly cells: readonly string[];
+  /** Why the row cannot be imported, if that is already known. */
+  readonly problem?: string;
 }
 
 /** True for an IP address or a range, even if the Worker will refuse its spelling. */
@@ -104,7 +106,7 @@ export function readRows(
       : undefined;
   };
 
-  const rows = records.map(({ number, cells }): Row => {
+  const rows = records.map(({ number, cells, problem }): Row => {
     const { reason, ...fields } = Object.fromEntries(
       [...columns.fields].map(([field, column]) => [field, cells[column] ?? ""]),
     );
@@ -115,7 +117,7 @@ export function readRows(
       number,
       fields: { ...fields, key: address ?? key },
       reason: reason || undefined,
-      problem: findProblem(key, cells),
+      problem: problem ?? findProblem(key, cells),
     };
   });
 

@@ -1,7 +1,7 @@
 /** Reads a list with one key on each line, or a CSV file with any common separator. */
 import { CsvError, parse } from "csv-parse/sync";
 import { quote } from "../../../shared/quote.ts";
-import { type ColumnChoices, FileProblem, findColumns, findMeaning } from "./columns.ts";
+import { type ColumnChoices, FileProblem, findColumns, findMeaning, isAddressName } from "./columns.ts";
 import {
   type Cells,
   countColumns,
@@ -20,6 +20,13 @@ const SEPARATORS = [",", ";", "\t", "|"];
  */
 const COMMENT = /^\s*(?:#|\/\/|;(?: [^;]*)?$|```\w*\s*$)/;
 
+const ROW_OR_COMMENT =
+  "starts with #, so it may be a comment. If it is a row, put quotation marks around its first cell. Otherwise put a blank after #";
+
+/** Auth0 names a user by the identity provider, `|` and an id. */
+const PROVIDER_KEY =
+  /^(?:key=)?(?:auth0|[\w-]*(?:oauth|oidc|openid|saml)[\w-]*|ad|adfs|amazon|apple|bitbucket|discord|dropbox|email|facebook|github|google(?:-apps)?|line|linkedin|microsoft|okta|paypal|salesforce|slack|sms|twitter|waad|windowslive|yahoo)$/;
+
 /** The header must be among this many rows. */
 const TITLE_ROWS_MAX = 20;
 
@@ -37,10 +44,8 @@ export function readTextTable(text: string, choices: ColumnChoices): Table {
   const source = (declared === undefined ? lines : ["", ...lines.slice(1)]).join("\n");
   const separators = declared ? [declared] : SEPARATORS.filter((one) => one === "," || source.includes(one));
   const isComment = ({ number }: Cells): boolean => COMMENT.test(lines[number - 1] ?? "");
-  const { separator, records, brokenLine } = separators
-    .map((one) => splitCells(source, one))
-    .map((candidate) => ({ ...candidate, score: rate(candidate.records, isComment, choices) }))
-    .reduce((best, candidate) => (candidate.score > best.score ? candidate : best));
+  const candidates = separators.map((one) => splitCells(source, one));
+  const { separator, records, brokenLine } = selectCandidate(candidates, lines, isComment, choices);
   if (brokenLine !== undefined) {
     throw new FileProblem(
       `has a quotation mark that is not closed, in the row that starts on line ${brokenLine}`,
@@ -57,14 +62,20 @@ export function readTextTable(text: string, choices: ColumnChoices): Table {
       ? { ...record, cells: [line] }
       : record;
   };
+  // Below a header, `#1001` may be a customer's number.
+  const mayBeRow = ({ number }: Cells): boolean =>
+    header !== undefined &&
+    number > header.number &&
+    !isAddressName(names[0] ?? "") &&
+    /^\s*#[\p{L}\d]/u.test(lines[number - 1] ?? "");
   const content = records
-    .filter((record) => !isComment(record) && `${record.cells}` !== `${names}`)
-    .map(joinComment);
+    .filter((record) => (!isComment(record) || mayBeRow(record)) && `${record.cells}` !== `${names}`)
+    .map((record) => (mayBeRow(record) ? { ...record, problem: ROW_OR_COMMENT } : joinComment(record)));
   const columns = findColumns(header?.cells ?? Array<string>(countColumns(content)).fill(""), choices);
   const keyColumn = columns.fields.get("key") ?? findAddressColumn(content);
   if (keyColumn === undefined && content.some(({ cells }) => cells.slice(1).some(Boolean))) {
     throw new FileProblem(
-      'has several columns, but no IP addresses and no column named "key". Add a header row, such as key,rule,until, or pass --column 1=key',
+      'has several columns, but no IP addresses and no column named "key". Add a header row, such as key,rule,until, or pass --column 1=key. If each whole line is a key, add the header row "key"',
     );
   }
   if (
@@ -119,6 +130,52 @@ function splitCells(source: string, separator: string): Candidate {
 
 /** Spreadsheets write `="…"` to keep a value as text. */
 const cleanCell = (cell: string): string => cell.trim().replace(/^="(.*)"$/, "$1");
+
+/** Returns the reading of the file under its most plausible separator. The first candidate is the default. */
+function selectCandidate(
+  candidates: readonly Candidate[],
+  lines: readonly string[],
+  isComment: (record: Cells) => boolean,
+  choices: ColumnChoices,
+): Candidate {
+  const listSplitRows = ({ separator, records }: Candidate): readonly Cells[] => {
+    const header = findHeader(records, isComment, choices);
+    const rows = header === undefined ? records.filter((record) => !isComment(record)) : [header];
+    const isPartOfKey = (first: string): boolean => separator === "|" && PROVIDER_KEY.test(first);
+    return rows.filter(
+      ({ cells: [first = "", ...others] }) => others.length > 0 && !/\s#/.test(first) && !isPartOfKey(first),
+    );
+  };
+  const rated = keepBest(candidates, ({ records }) => rate(records, isComment, choices));
+  const best = keepBest(rated, (candidate) => listSplitRows(candidate).length);
+
+  // No key or reason has a tab. A comma or a semicolon inside a text has a blank after it.
+  const isInText = (candidate: Candidate): boolean =>
+    listSplitRows(candidate).every(({ number }) => lines[number - 1]?.includes(`${candidate.separator} `));
+  const hasBar = best.some(({ separator }) => separator === "|");
+  const [first, second] = keepBest(best, (candidate) =>
+    candidate.separator === "\t" ? 2 : Number(hasBar || !isInText(candidate)),
+  ) as [Candidate, Candidate?];
+  if (listSplitRows(first).length === 0) {
+    return best[0] as Candidate;
+  }
+
+  // Without the options, either reading has unknown columns or shows its keys.
+  if (second !== undefined && [...choices.keys()].some(Number)) {
+    throw new FileProblem(
+      `could have columns that are separated by ${quote(first.separator)} or by ${quote(second.separator)}. Add a header row, or a first line such as sep=${first.separator}`,
+    );
+  }
+  return first;
+}
+
+function keepBest(
+  candidates: readonly Candidate[],
+  getScore: (candidate: Candidate) => number,
+): readonly Candidate[] {
+  const scores = candidates.map(getScore);
+  return candidates.filter((_, index) => scores[index] === Math.max(...scores));
+}
 
 /** The right separator gives the most known column names, or else the most cells that are just an IP address. */
 function rate(

@@ -1,9 +1,8 @@
 /** Parses ends and limits as people and spreadsheets write them. An ambiguous value is refused. */
-import { parseDate } from "../../../plugins/common/dates.ts";
 import { quote } from "../../../shared/quote.ts";
 import { parseDuration } from "../../../shared/time.ts";
 import type { Limit } from "../../../shared/unlimited.ts";
-import { splitDate } from "../../terminal/dates.ts";
+import { type DateOrder, findOnlyOrder, parseDateTime, selectTime } from "../../terminal/dates.ts";
 
 /** One row is unusable. */
 export class RowProblem extends Error {}
@@ -14,12 +13,17 @@ export class ValueProblem extends RowProblem {}
 /** A time in ISO 8601, `"forever"`, or a number of seconds from now. */
 export type End = string | number;
 
-/** A date, and then perhaps a time of day and a zone. */
-const DATE_AND_TIME =
-  /^(.+?)(?:(?:t|,? )(\d\d?):(\d\d)(:\d\d(?:\.\d+)?)? ?([ap]m)? ?(?:z|utc|gmt)?([+-]\d\d(?::?\d\d)?)?)?$/;
+const normalize = (text: string): string => text.toLowerCase().replace(/\s+/g, " ");
 
-export function parseEnd(text: string): End {
-  const value = text.toLowerCase().replace(/\s+/g, " ");
+/** Returns the order of day and month, if some of a file's ends exist only in one order, and none only in the other. */
+export function findDateOrder(ends: readonly string[]): DateOrder | undefined {
+  const dates = ends.flatMap((end) => parseDateTime(normalize(end)) ?? []);
+  const [order, other] = new Set(dates.flatMap((date) => findOnlyOrder(date) ?? []));
+  return other === undefined ? order : undefined;
+}
+
+export function parseEnd(text: string, order?: DateOrder): End {
+  const value = normalize(text);
   if (/^(?:forever|never|permanent)$/.test(value)) {
     return "forever";
   }
@@ -27,7 +31,7 @@ export function parseEnd(text: string): End {
   if (duration !== undefined && duration > 0) {
     return Math.ceil(duration / 1_000);
   }
-  const time = /^1\d{9}(?:\d{3})?$/.test(value) ? Number(value.padEnd(13, "0")) : parseTime(value, text);
+  const time = /^1\d{9}(?:\d{3})?$/.test(value) ? Number(value.padEnd(13, "0")) : parseTime(text, order);
   if (time === undefined) {
     throw new ValueProblem(
       `until: expected a date such as 2027-01-31, a duration such as 7d, or forever, got ${quote(text)}`,
@@ -44,23 +48,15 @@ function parseCompoundDuration(value: string): number | undefined {
   return Number.isNaN(total) ? undefined : total;
 }
 
-const pad = (value: number | string): string => `${value}`.padStart(2, "0");
-
-function parseTime(value: string, original: string): number | undefined {
-  const [, dateText = "", hour = "0", minute = "00", second = "", half, zone = "Z"] =
-    DATE_AND_TIME.exec(value) ?? [];
-  const date = splitDate(dateText);
-  if (date === "ambiguous") {
+function parseTime(text: string, order: DateOrder | undefined): number | undefined {
+  const date = parseDateTime(normalize(text));
+  const time = date && selectTime(date, order);
+  if (date !== undefined && time === undefined) {
     throw new ValueProblem(
-      `until: the day and the month of ${quote(original)} could be either way round. Write the date as YYYY-MM-DD`,
+      `until: the day and the month of ${quote(text)} could be either way round. Write the date as YYYY-MM-DD`,
     );
   }
-  if (date === undefined || (half !== undefined && Number(hour) > 12)) {
-    return undefined;
-  }
-  const hours = half === undefined ? hour : (Number(hour) % 12) + (half === "pm" ? 12 : 0);
-  const offset = zone.length === 3 ? `${zone}:00` : zone;
-  return parseDate(`${date.map(pad).join("-")}T${pad(hours)}:${minute}${second}${offset}`);
+  return time;
 }
 
 /** @param hasDecimalComma true if `1,500` could mean one and a half */

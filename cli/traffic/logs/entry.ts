@@ -1,10 +1,15 @@
 import type { EpochMs } from "../../../shared/time.ts";
+import type { Readings } from "../../terminal/dates.ts";
 import type { LoggedRequest } from "./fields/request-line.ts";
 
 export interface LogEntry {
   readonly at: EpochMs;
   /** Whether the timestamp has only one-second resolution. */
   readonly wholeSecond: boolean;
+  /** Set if `at` depends on the order of day and month. `DateOrderResolver` consumes and removes it. */
+  readonly readings?: Readings;
+  /** How many requests this one stands for, if the log states that. */
+  readonly sampleInterval?: number;
   /** The client's IP address, without a port. */
   readonly client: string;
   /**

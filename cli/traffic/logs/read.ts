@@ -5,6 +5,7 @@ import { formatInputName, NOT_TEXT, STDIN } from "../../terminal/text.ts";
 import { RECORD_CHARS_MAX } from "./bounds.ts";
 import type { LogEntry } from "./entry.ts";
 import { ClientResolver } from "./fields/client-resolver.ts";
+import { DateOrderResolver } from "./fields/date-order.ts";
 import type { Field } from "./fields/field-names.ts";
 import { type FieldOptions, resolveFieldOverrides } from "./fields/field-options.ts";
 import { MaskDetector } from "./fields/masking.ts";
@@ -53,8 +54,19 @@ export async function readLogs(
 /** The format name reported for a file without lines. */
 const EMPTY = "empty";
 
-const SAMPLED =
-  "Cloudflare's GraphQL API returns only a sample of a busy site's requests. If sampleInterval is above 1, clients sent more than this log shows, and its limits are too low.";
+/** @param sampleInterval the highest one in the log, or 0 if it states none */
+function describeSampling(format: string | undefined, sampleInterval: number): readonly string[] {
+  if (sampleInterval > 1) {
+    return [
+      `The log has only a sample of the requests, because sampleInterval is up to ${sampleInterval}. Clients sent more than it shows.`,
+    ];
+  }
+  return format === GRAPHQL_FORMAT && sampleInterval === 0
+    ? [
+        "Cloudflare's GraphQL API returns only a sample of a busy site's requests. Add sampleInterval to the query, to find out whether this is one.",
+      ]
+    : [];
+}
 
 function requireFile(path: string): void {
   try {
@@ -77,14 +89,20 @@ async function readFile(
   const tally = new LineTally();
   const proxies = new ProxyDetector();
   const masks = new MaskDetector();
+  const dates = new DateOrderResolver(path);
   let entries: LogEntry[] = [];
+  let sampleInterval = 0;
   let lastLine = 0;
   const collect = (parsed: ParseResult, line: string, lineNumber: number): void => {
     if (typeof parsed === "string") {
       tally.recordSkipped(parsed, line, lineNumber);
       return;
     }
+    if (dates.hold(parsed, line, lineNumber)) {
+      return;
+    }
     tally.parsed++;
+    sampleInterval = Math.max(sampleInterval, parsed.sampleInterval ?? 0);
     entries.push(masks.normalize(parsed));
   };
   const lineSplitter = createSplitter((line, lineNumber, isRecord) => {
@@ -110,7 +128,7 @@ async function readFile(
       collect(parsed as ParseResult, line, lineNumber);
     }
   });
-  const flush = async (isLast: boolean): Promise<void> => {
+  const emit = async (isLast: boolean): Promise<void> => {
     const ready = clientResolver.push(entries, isLast);
     entries = [];
     for (const entry of ready) {
@@ -123,12 +141,27 @@ async function readFile(
     }
     onProgress(tally.parsed + tally.leftOut);
   };
-  for await (const text of readLogText(path, () => `line ${lastLine}`)) {
-    lineSplitter.push(text);
-    await flush(false);
+  const flush = async (isLast: boolean): Promise<void> => {
+    for (const batch of dates.release(isLast)) {
+      for (const line of batch) {
+        collect(...line);
+      }
+      await emit(false);
+    }
+    await emit(isLast);
+  };
+
+  try {
+    for await (const text of readLogText(path, () => `line ${lastLine}`)) {
+      lineSplitter.push(text);
+      await flush(false);
+    }
+    lineSplitter.end();
+    await flush(true);
+  } finally {
+    dates.close();
   }
-  lineSplitter.end();
-  await flush(true);
+
   const maskWarning = masks.getWarning();
   return {
     path,
@@ -141,10 +174,11 @@ async function readFile(
       ...tally.getWarnings(),
       ...clientResolver.getWarnings(),
       ...proxies.getWarnings(),
-      ...(reader.format === GRAPHQL_FORMAT ? [SAMPLED] : []),
+      ...describeSampling(reader.format, sampleInterval),
       ...(maskWarning === undefined ? [] : [maskWarning]),
     ],
     masked: maskWarning !== undefined,
+    ...(sampleInterval > 1 && { sampleInterval }),
   };
 }
 

@@ -1,5 +1,6 @@
 /** Builds a log entry from a record's fields, whatever their names in the log. */
 
+import { quote } from "../../../shared/quote.ts";
 import type { LogEntry } from "./entry.ts";
 import { type ClientOrigin, parseClientOrigin, parseIpAddress } from "./fields/address.ts";
 import type { FieldExtractor } from "./fields/fields.ts";
@@ -8,11 +9,18 @@ import { isMethod, type LoggedRequest, parseRequestLine, toSendableRequest } fro
 import { getUrlHost, NO_CLIENT, type ParseResult, type Writable } from "./formats/line-format.ts";
 import { Memo } from "./memo.ts";
 
+export const NO_VISITOR = "not a request from a visitor, but from";
+
 /**
  * Builds an entry from the current record. Returns the reason as a string if a required field is missing or
  * invalid.
  */
 export function buildLogEntry(fields: FieldExtractor): ParseResult {
+  const sender = findOtherSender(fields);
+  if (sender !== undefined) {
+    return `${NO_VISITOR} ${sender}`;
+  }
+
   const time = extractTime(fields);
   if (typeof time === "string") {
     return time;
@@ -31,6 +39,13 @@ export function buildLogEntry(fields: FieldExtractor): ParseResult {
     client: origin.client,
     request: parsed.request,
   };
+  if (time.readings !== undefined) {
+    entry.readings = time.readings;
+  }
+  const sampleInterval = fields.getByName("sampleinterval");
+  if (sampleInterval !== undefined && Number(sampleInterval) > 0) {
+    entry.sampleInterval = Number(sampleInterval);
+  }
   const forwarded = origin.forwarded ?? fields.getForwardedFor();
   if (forwarded !== undefined) {
     entry.forwarded = forwarded;
@@ -60,6 +75,19 @@ export function buildLogEntry(fields: FieldExtractor): ParseResult {
     entry.headers = fields.headers;
   }
   return entry;
+}
+
+/** Cloudflare also logs a Worker's own `fetch` and cache calls, with the visitor's IP address. It calls visitors `eyeball`. */
+function findOtherSender(fields: FieldExtractor): string | undefined {
+  if (/^true$/i.test(String(fields.getByName("workersubrequest")))) {
+    return "a Worker";
+  }
+
+  // Other logs may have a field of the GraphQL API's name, with another meaning.
+  const isGraphql = fields.getByName("clientrequesthttpmethodname") !== undefined;
+  const source =
+    fields.getByName("clientrequestsource") ?? (isGraphql ? fields.getByName("requestsource") : undefined);
+  return source === undefined || source === "eyeball" ? undefined : quote(source);
 }
 
 /** Uses the first field that parses as a timestamp. In some logs, `time` is the request's duration. */

@@ -24,6 +24,8 @@ export interface FileSummary {
   readonly warnings: readonly string[];
   /** Whether the IP addresses were masked, so that each client is a network. */
   readonly masked: boolean;
+  /** Set if the log has only a sample of the requests, to the most requests that one row stands for. */
+  readonly sampleInterval?: number;
 }
 
 export interface SkippedLines {

@@ -54,7 +54,13 @@ export interface CrawlerSummary {
   readonly networks: readonly string[];
 }
 
+export const SAMPLED =
+  "the log has only a sample of the requests (sampleInterval is above 1), so limits from it would be too low";
+export const SAMPLED_ADVICE = "Query shorter periods, or use Logpush.";
+
 export interface Proposal {
+  /** Set if no rules are proposed because the log has only a sample of the requests. */
+  readonly isSampled?: true;
   readonly rules: readonly ProposedRule[];
   /** Only the busiest suspects. `suspectCount` is the total. */
   readonly suspects: readonly SuspectSummary[];

@@ -22,7 +22,13 @@ import {
   type RequestGroup,
 } from "./groups.ts";
 import { WINDOWS } from "./peak-rates.ts";
-import type { CrawlerSummary, Proposal, ProposedRule } from "./proposal.ts";
+import {
+  type CrawlerSummary,
+  type Proposal,
+  type ProposedRule,
+  SAMPLED,
+  SAMPLED_ADVICE,
+} from "./proposal.ts";
 import { getKeyPart, type SiteProfile, type SiteProfiler } from "./site-profile.ts";
 
 /** A shorter log may miss the site's peak hours. */
@@ -82,6 +88,16 @@ export class Proposer {
 
   /** Builds the proposal. Call this after the last request has been added. */
   buildProposal(destination: RulesDestination, { files }: LogSummary): Proposal {
+    if (files.some(({ sampleInterval }) => sampleInterval !== undefined)) {
+      const empty = { rules: [], suspects: [], suspectCount: 0, crawlers: [], text: "" };
+      return {
+        ...empty,
+        isSampled: true,
+        notes: [`None, because ${SAMPLED}. ${SAMPLED_ADVICE}`],
+        file: destination.file,
+      };
+    }
+
     const [byAddress, byKey] = [this.#byAddress, this.#byKey];
     byAddress.end();
     byKey?.end();

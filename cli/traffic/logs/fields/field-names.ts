@@ -39,6 +39,14 @@ export const FIELDS = {
   pop: "edgecolocode colocode cfcolo colo xedgelocation proxyregion header:cfray pop datacenter",
 } as const;
 
+/** The fields in which Cloudflare says who has sent a request, and how many requests a row stands for. */
+export const CLOUDFLARE_NAMES = [
+  "clientrequestsource",
+  "requestsource",
+  "workersubrequest",
+  "sampleinterval",
+];
+
 export type Field = keyof typeof FIELDS;
 
 /** Keys of wrapper objects, which are left out of the names of the fields inside them. */

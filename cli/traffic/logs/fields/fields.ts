@@ -2,6 +2,7 @@
 import { quote } from "../../../../shared/quote.ts";
 import { FIELD_NAMES_MAX, JSON_DEPTH_MAX, NAME_CHARS_MAX } from "../bounds.ts";
 import {
+  CLOUDFLARE_NAMES,
   FIELDS,
   type Field,
   type FieldPath,
@@ -24,9 +25,10 @@ export type FieldValue = string | number;
 /** For each field, the slots that may hold its value, in order of preference. */
 type Slots = Readonly<Record<Field, readonly number[]>>;
 
-const KNOWN_NAMES = Object.entries(FIELDS).flatMap(([field, names]) =>
-  names.split(" ").map((name) => ({ field: field as Field, name })),
-);
+const KNOWN_NAMES = [
+  ...Object.entries(FIELDS).flatMap(([field, names]) => names.split(" ").map((name) => ({ field, name }))),
+  ...CLOUDFLARE_NAMES.map((name) => ({ field: undefined, name })),
+];
 const SLOTS = new Map(KNOWN_NAMES.map(({ name }, slot) => [name, slot]));
 const REQUEST_NAMES = [...SLOTS.keys()].map((name) => name.replace("header:", ""));
 
@@ -126,7 +128,7 @@ export class FieldExtractor {
       : undefined;
   }
 
-  /** Returns the value stored under one of the names in `FIELDS`. */
+  /** Returns the value stored under one of the names in `FIELDS` or `CLOUDFLARE_NAMES`. */
   getByName(name: string): FieldValue | undefined {
     return this.#values[SLOTS.get(name) ?? -1];
   }

@@ -104,6 +104,9 @@ export function createCommonLogFormat(position: ClientPosition | undefined): Lin
         client,
         request: requests.get(request),
       };
+      if (time.readings !== undefined) {
+        entry.readings = time.readings;
+      }
       const forwardedList = origin?.forwarded ?? (position === undefined ? forwardedFor?.list : undefined);
       if (forwardedList !== undefined) {
         entry.forwarded = forwardedList;

@@ -6,7 +6,8 @@
 import { DuplicateFilter } from "../duplicates.ts";
 import type { Field } from "../fields/field-names.ts";
 import { FieldExtractor } from "../fields/fields.ts";
-import { buildLogEntry } from "../record.ts";
+import { buildLogEntry, NO_VISITOR } from "../record.ts";
+import { readGraphqlResponse } from "./graphql.ts";
 import { detectJsonFormat, GRAPHQL_FORMAT } from "./json-formats.ts";
 import type { ParseResult } from "./line-format.ts";
 
@@ -74,16 +75,22 @@ export class JsonRecordParser {
     if (typeof parsed !== "string") {
       return parsed;
     }
-    // Cloudflare's GraphQL API returns a list of zones, each with a list of records.
+
+    const readItem = (item: unknown): ParseResult | readonly ParseResult[] =>
+      isObject(item) ? this.#readRecord(item, listDepth + 1) : "a list item that is not an object";
+    const response = listDepth === 0 ? readGraphqlResponse(record) : undefined;
+    if (response !== undefined) {
+      return [...response.problems, ...response.rows.flatMap(readItem)];
+    }
+
+    // A list of zones from Cloudflare's GraphQL API has a list of records in each.
     const list = listDepth < 2 ? findRecordList(record, LIST_DEPTH_MAX) : undefined;
     if (list === undefined) {
       return parsed;
     }
-    const results = list.flatMap((item) =>
-      isObject(item) ? this.#readRecord(item, listDepth + 1) : "a list item that is not an object",
-    );
+    const results = list.flatMap(readItem);
     const isExplained = (result: ParseResult): boolean =>
-      typeof result !== "string" || result.startsWith(GRAPHQL_FORMAT);
+      typeof result !== "string" || result.startsWith(GRAPHQL_FORMAT) || result.startsWith(NO_VISITOR);
     return results.some(isExplained) ? results : parsed;
   }
 }

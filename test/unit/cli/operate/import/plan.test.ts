@@ -173,6 +173,51 @@ it("reads a list of keys that are not IP addresses", () => {
   expect(plan(`# revoked\n${keys.join(" # leaked\n")}`).entries.blocks).toEqual(keys.map((key) => ban(key)));
 });
 
+describe.each([",", ";", "\t", "|"])("a list of customers with the separator %j", (separator) => {
+  const toFile = (text: string): string => text.replaceAll("/", separator);
+
+  it.each(["tenant_id/monthly_limit\nacme/5000", "acme/5000\nglobex/700", "acme/5000\nglobex"])(
+    "is refused with unknown columns: %j",
+    (text) => {
+      expect(() => plan(toFile(text))).toThrow(/has several columns.*If each whole line is a key/);
+    },
+  );
+
+  it.each(["ann/\nbob/", "key/\nann/\nbob/"])("may have empty cells: %j", (text) => {
+    expect(plan(toFile(text)).entries.blocks).toEqual([ban("ann"), ban("bob")]);
+  });
+});
+
+it.each([
+  ["ann\tspam\nbob\tspam, scraping", "spam, scraping"],
+  ["ann\tspam,bots\nbob\tspam,scraping", "spam,scraping"],
+  ["ann;spam, bots\nbob;spam, scraping", "spam, scraping"],
+  ["ann,spam; bots\nbob,spam; scraping", "spam; scraping"],
+  ["ann|spam\nbob|spam, scraping", "spam, scraping"],
+])("finds the separator of %j, although a reason has another one", (file, reason) => {
+  const { blocks } = planWith(file, { 1: "key", 2: "reason" }).entries;
+  expect(blocks).toMatchObject([ban("ann"), { ...ban("bob"), reason }]);
+});
+
+it("refuses a file that two separators fit equally", () => {
+  expect(() => planWith("acme|ann,spam", { 1: "key", 2: "reason" })).toThrow(/separated by "," or by "\|"/);
+});
+
+it.each([
+  ["auth0|abc\ngoogle-oauth2|123\nsamlp|acme|ann", ["auth0|abc", "google-oauth2|123", "samlp|acme|ann"]],
+  ["key\nacme|ann\na;b", ["acme|ann", "a;b"]],
+  ["ann # leaked; twice\nbob", ["ann", "bob"]],
+  ['key\n"#1001"\n# revoked\nMüller', ["#1001", "Müller"]],
+  [`ip\n#${B}\n${A}`, [A]],
+])("takes the keys of %j as they are", (file, keys) => {
+  expect(plan(file)).toMatchObject({ entries: { blocks: keys.map((key) => ban(key)) }, problems: [] });
+});
+
+it("reads an ambiguous date in the only order that the file allows", () => {
+  const { blocks } = plan(`ip,until\n${A},03/01/2027\n${B},03/23/2027`).entries;
+  expect(blocks).toEqual([ban(A, "2027-03-01T00:00:00.000Z"), ban(B, "2027-03-23T00:00:00.000Z")]);
+});
+
 it("takes the rule and the end from the options where the file has none", () => {
   const defaults = { rule: "api", end: 3_600 };
   const blocks = [ban(A), ban(B, "2027-01-01T01:00:00.000Z", "api")];
@@ -233,6 +278,8 @@ it.each<[string | Buffer, number, RegExp]>([
   ["customer,limit\nann,5\nbob,7\nTotal,12", 4, /summary row.*key=Total/],
   ["key\nann\nGrand total:\nbob", 3, /summary row/],
   ["key\nann\nbob\nTOTAL (2)", 4, /summary row/],
+  ["customer,reason\n#1001,spam\nmallory,spam", 2, /starts with #.*quotation marks/],
+  ["key\nann\nMu\u0308ller", 3, /decomposed letter/],
   ["key\nk1\nk2,k3", 3, /more cells than the header/],
   [`ip,until\n${A},7d\n,7d`, 3, /has no key/],
   [Buffer.from("key\nann\nZoë", "latin1"), 3, /save it as UTF-8/],
@@ -244,6 +291,7 @@ it.each<[string | Buffer, number, RegExp]>([
 
 it.each([
   [`ip,until\n${A},7d\n${B},03/01/2027`, 3, /either way round/],
+  [`ip,until\n${A},13/01/2027\n${B},01/13/2027\n${C},03/01/2027`, 4, /either way round/],
   [`ip,until\n${A},7d\n${B},2027-02-30`, 3, /expected a date/],
   [`ip,until\n${A},7d\n${B},46402`, 3, /expected a date/],
   [`ip,until\n${A},7d\n${B},2016`, 3, /expected a date/],

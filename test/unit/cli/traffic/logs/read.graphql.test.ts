@@ -44,3 +44,26 @@ it("refuses a dataset of sums, and names the right one", async () => {
   const zone = { httpRequestsAdaptiveGroups: [{ count: 12, dimensions: REQUEST }] };
   await expect(readText(JSON.stringify(wrap(zone)))).rejects.toThrow("query httpRequestsAdaptive instead");
 });
+
+it("counts only the requests of visitors", async () => {
+  const httpRequestsAdaptive = ["eyeball", "edgeWorkerFetch"].map((requestSource) => ({
+    ...REQUEST,
+    requestSource,
+  }));
+  const { file } = await readText(
+    JSON.stringify(wrap({ httpRequestsAdaptive }, { httpRequestsAdaptive: [] })),
+  );
+  expect(file).toMatchObject({ parsed: 1, leftOut: 1 });
+});
+
+it.each([
+  [{ data: null, errors: [{ message: "no access to this zone" }] }, 'failed with "no access to this zone"'],
+  [{ success: false, errors: [{ code: 10_000, message: "Authentication error" }] }, "Authentication error"],
+  [wrap({ httpRequestsAdaptive: [] }), "the query found no requests"],
+  [wrap(), "the query found no requests"],
+  [wrap({ httpRequestsAdaptive: [{ ...REQUEST, clientRequestPath: undefined }] }), "no path field"],
+])("names the cause if %j has no requests", async (response, cause) => {
+  for (const indentation of [0, 2]) {
+    await expect(readText(JSON.stringify(response, null, indentation))).rejects.toThrow(cause);
+  }
+});

@@ -339,10 +339,82 @@ describe("a table that a spreadsheet saved", () => {
 
   test("is rejected if the spreadsheet rounded or reformatted a value", async () => {
     await expect(readText(rows("1.76596E+18"))).rejects.toThrow(/a spreadsheet rounded/);
-    await expect(readText(rows("17/12/2025 09:03"))).rejects.toThrow(/ambiguous date/);
+    await expect(readText(rows("07/12/2025 09:03:01"))).rejects.toThrow(/ambiguous date/);
     await expect(readText(rows("2025-12-17 09:03"))).rejects.toThrow(/without seconds/);
     await expect(readText(rows("2025-12-17T09:03:01Z").replaceAll('"', ""))).rejects.toThrow(
       /different number of columns/,
     );
   });
+});
+
+describe("a log with dates such as 11/03/2026", () => {
+  const buildLog = (dates: readonly string[]): string =>
+    ["time,ip,method,path", ...dates.map((date) => `${date} 09:03:01,203.0.113.9,GET,/`)].join("\n");
+  const readDays = async (log: string): Promise<readonly string[]> =>
+    (await readText(log)).entries.map(({ at }) => new Date(at).toISOString().slice(5, 10));
+
+  test.each([
+    [
+      ["11/03/2026", "11/23/2026", "12/01/2026"],
+      ["11-03", "11-23", "12-01"],
+    ],
+    [
+      ["03/11/2026", "23/11/2026", "01/12/2026"],
+      ["11-03", "11-23", "12-01"],
+    ],
+    [["11/11/2026"], ["11-11"]],
+  ])("is read if it allows only one order: %j", async (dates, days) => {
+    expect(await readDays(buildLog(dates))).toEqual(days);
+  });
+
+  test("loses no request if only its last line shows the order", async () => {
+    const days = await readDays(buildLog([...Array(8_000).fill("11/03/2026"), "11/23/2026"]));
+    expect(days).toEqual([...Array(8_000).fill("11-03"), "11-23"]);
+  });
+
+  test("may be in the common log format", async () => {
+    const lines = ["11/03/2026", "11/23/2026"].map((date) => LINE.replace("17/Dec/2025:", `${date} `));
+    expect(await readDays(lines.join("\n"))).toEqual(["11-03", "11-23"]);
+  });
+
+  test.each([
+    [["11/03/2026", "11/04/2026"], /2 skipped\); line 2: an ambiguous date/],
+    [["11/23/2026", "11/03/2026", "23/11/2026"], /day first and with the month first, on lines 2 and 4/],
+  ])("is refused if it allows both orders or none: %j", async (dates, cause) => {
+    await expect(readText(buildLog(dates))).rejects.toThrow(cause);
+  });
+});
+
+test.each([
+  ["JSON", (rows: readonly object[]) => rows.map((row) => JSON.stringify(row))],
+  [
+    "CSV",
+    (rows: readonly object[]) => [Object.keys(Object(rows[0])), ...rows.map(Object.values)].map(String),
+  ],
+])("in Logpush's %s, only the requests of visitors count", async (_format, toLines) => {
+  const rows = ["eyeball", "edgeWorkerFetch", "edgeWorkerCacheAPI", "edgeWorkerFetch"].map((source) => ({
+    EdgeStartTimestamp: "2027-01-07T10:00:00Z",
+    ClientIP: "198.51.100.1",
+    ClientRequestMethod: "GET",
+    ClientRequestURI: "/",
+    ClientRequestSource: source,
+  }));
+  expect((await readText(toLines(rows).join("\n"))).file).toMatchObject({
+    parsed: 1,
+    reasons: [
+      { count: 2, problem: 'not a request from a visitor, but from "edgeWorkerFetch"' },
+      { count: 1, problem: expect.stringContaining("edgeWorkerCacheAPI") },
+    ],
+  });
+});
+
+test("an application's own field requestSource leaves out no request", async () => {
+  const row = {
+    time: "2027-01-07T10:00:00Z",
+    ip: "198.51.100.1",
+    method: "GET",
+    path: "/",
+    requestSource: "app",
+  };
+  expect(await readClients(JSON.stringify(row))).toEqual(["198.51.100.1"]);
 });

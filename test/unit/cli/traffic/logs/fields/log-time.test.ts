@@ -1,20 +1,20 @@
 /** Parses the timestamps of log lines. */
 import { expect, test } from "vitest";
 import { parseEnd } from "../../../../../../cli/operate/import/values.ts";
+import { parseDateTime } from "../../../../../../cli/terminal/dates.ts";
 import {
   createCommonTimeParser,
   parseEpoch,
   parseLoggedTime,
-  parseTime,
 } from "../../../../../../cli/traffic/logs/fields/log-time.ts";
 
 const AT = Date.parse("2025-12-17T09:03:01Z");
 
 test("timestamps are parsed in every supported format, and impossible dates are rejected", () => {
-  expect(parseTime("2025-12-17T10:03:01.5+01:00")).toEqual({ at: AT + 500, wholeSecond: false });
-  expect(parseTime("2025-12-17 09:03:01")).toEqual({ at: AT, wholeSecond: true });
-  expect(parseTime("17/Dec/2025:09:03:01")).toEqual({ at: AT, wholeSecond: true });
-  expect(parseTime("2025-12-17")).toEqual({ at: Date.parse("2025-12-17T00:00:00Z"), wholeSecond: true });
+  expect(parseLoggedTime("2025-12-17T10:03:01.5+01:00")).toEqual({ at: AT + 500, wholeSecond: false });
+  expect(parseLoggedTime("2025-12-17 09:03:01")).toEqual({ at: AT, wholeSecond: true });
+  expect(parseLoggedTime("17/Dec/2025:09:03:01")).toEqual({ at: AT, wholeSecond: true });
+  expect(parseDateTime("2025-12-17")?.dayFirst).toBe(Date.parse("2025-12-17T00:00:00Z"));
   for (const text of [
     "",
     "yesterday",
@@ -23,7 +23,7 @@ test("timestamps are parsed in every supported format, and impossible dates are 
     "17/ecJ/2025:09:03:01",
     "2025-12-17T25:00:00Z",
   ]) {
-    expect(parseTime(text)).toBeUndefined();
+    expect(parseDateTime(text)).toBeUndefined();
   }
   for (const value of [AT / 1e3, AT, AT * 1e3]) {
     expect(parseEpoch(value)?.at).toBe(AT);
@@ -53,10 +53,21 @@ test.each(["03.11.2026", "3.11.2026,", "2026.11.03", "2026/11/3", "3-Nov-26", "T
 );
 
 test.each([
+  "03/Nov/2026:10:03:01 +0100",
+  "Nov 3, 2026 @ 09:03:01",
+  "2026-11-03 10:03:01+01",
+  "Tue, 03 Nov 2026 04:03:01 GMT-0500",
+  "3 Nov 2026 9:03:01\u202fAM",
+])("a log and an import read the time %s alike", (text) => {
+  expect(parseEnd(text)).toBe("2026-11-03T09:03:01.000Z");
+  expect(parseLoggedTime(text)).toEqual({ at: Date.parse("2026-11-03T09:03:01Z"), wholeSecond: true });
+});
+
+test.each([
   ["31.11.2026 09:03:01", "an invalid timestamp"],
   ["03.11.2026 09:03", "without seconds"],
   ["03.11.26 09:03:01", "ambiguous"],
-  ["13/11/2026 09:03:01", "ambiguous"],
+  ["13/13/2026 09:03:01", "an invalid timestamp"],
 ])("%s is refused: %s", (text, reason) => {
   expect(parseLoggedTime(text)).toContain(reason);
 });
