@@ -71,6 +71,10 @@ export function readTextTable(text: string, choices: ColumnChoices): Table {
   const content = records
     .filter((record) => (!isComment(record) || mayBeRow(record)) && `${record.cells}` !== `${names}`)
     .map((record) => (mayBeRow(record) ? { ...record, problem: ROW_OR_COMMENT } : joinComment(record)));
+  if (content.length === 0) {
+    throw new FileProblem("has no entries");
+  }
+
   const columns = findColumns(header?.cells ?? Array<string>(countColumns(content)).fill(""), choices);
   const keyColumn = columns.fields.get("key") ?? findAddressColumn(content);
   if (keyColumn === undefined && content.some(({ cells }) => cells.slice(1).some(Boolean))) {
