@@ -6,7 +6,8 @@ const DESCRIPTIONS: Readonly<Record<string, string>> = {
   "flood-one-client-minute": "100 per minute, one client sends 1,000 per second",
   "month-1/s-x4": "Monthly quota, a customer sends one request per second",
   "month-1/min-x4": "Monthly quota, a customer sends one request per minute",
-  "login-x4": "Five logins per 15 minutes",
+  "attempt-right": "The login above, with a right password",
+  "attempt-wrong": "The login above, with a wrong password",
 };
 
 export function formatCostTable(costPage: string): string {

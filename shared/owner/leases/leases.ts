@@ -120,6 +120,8 @@ export class LeaseTable {
   foldedUntil: EpochMs = NEVER;
   /** When leases were last revoked. Not stored. */
   lastRevokedAt: EpochMs = NEVER;
+  /** When to write the account's first row, if its only reservation is still open then (`first-write.ts`). Not stored. */
+  firstWriteAt: EpochMs = NEVER;
   readonly queue: SlotQueue = new SlotQueue();
   #checkedAt: EpochMs = NEVER;
 
