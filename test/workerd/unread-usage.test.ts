@@ -85,13 +85,14 @@ describe.each(Object.entries(APPS))("%s", (_name, createApp) => {
     await vi.waitFor(() => expect(getProblems()).toEqual([problem]));
   });
 
-  it("logs that the handler failed", async () => {
+  it("charges nothing for a handler that throws", async () => {
     const getProblems = watchProblems();
     const app = createApp(() => {
       throw new Error("no model");
     });
     await expect(app.fetch()).rejects.toThrow("no model");
-    expect(getProblems()).toEqual([expect.stringMatching(/no response.*reserved cost was charged/)]);
+    expect(await getCharged(app)).toBe(0);
+    expect(getProblems()).toEqual([]);
   });
 
   it("logs nothing for a response that has no body", async () => {

@@ -51,10 +51,7 @@ export interface ResponseAttributes {
    * response ends, and `undefined` if the code returned no cost.
    */
   readonly ownCost?: string | undefined;
-  /**
-   * True if the handler has thrown. It may have done its work before, so this response is never free for lack of a cost.
-   * It is also a failure whatever its status is, because some libraries throw for a wrong password.
-   */
+  /** True if the handler has thrown. That is a failure whatever the status is, because some libraries throw for a wrong password. */
   readonly hasThrown?: boolean | undefined;
 }
 
@@ -141,17 +138,14 @@ export function getCostAtHeaders(
   if ("field" in costAfter && response.isEmpty !== true) {
     return undefined;
   }
+  // A complete error that states no cost is free.
   if (value === undefined && (isError(response) || response.isEmpty === true)) {
-    return getUnstatedCost(response, reserved);
+    return isError(response) ? 0 : reserved;
   }
   return parseCost(costAfter, value, onUnreadCost);
 }
 
 const isError = ({ status }: ResponseOutcome): boolean => status >= 400;
-
-/** Returns the cost of a complete response that does not have to state one. An error is free. */
-const getUnstatedCost = (response: ResponseOutcome, reserved: number): number =>
-  isError(response) && response.hasThrown !== true ? 0 : reserved;
 
 export const isContentLengthCost = (cost: ResponseCost): boolean =>
   "header" in cost && cost.header === "content-length";
@@ -168,7 +162,7 @@ function getCostFromCode(
     return Math.max(hasMissedBody ? reserved : 0, parseCost(cost, ownCost, onUnreadCost));
   }
   if (isError(response) && isComplete !== false) {
-    return getUnstatedCost(response, reserved);
+    return 0;
   }
   if (isEmpty !== true) {
     onUnreadCost(undefined, isComplete === false ? "cut-short" : "no-cost");
@@ -176,7 +170,7 @@ function getCostFromCode(
   return reserved;
 }
 
-type ResponseOutcome = Pick<ResponseAttributes, "status" | "hasThrown">;
+type ResponseOutcome = Pick<ResponseAttributes, "status">;
 
 /** The information that rules need when a response ends. */
 export interface ResponseEnd extends ResponseOutcome {
@@ -212,9 +206,7 @@ export function getCostAtEnd(
     return 0;
   }
   if (responseEnd.isComplete) {
-    return last === undefined && isError(responseEnd)
-      ? getUnstatedCost(responseEnd, reserved)
-      : parseCost(costAfter, last, onUnreadCost);
+    return last === undefined && isError(responseEnd) ? 0 : parseCost(costAfter, last, onUnreadCost);
   }
   if (last === undefined) {
     onUnreadCost(undefined, "cut-short");

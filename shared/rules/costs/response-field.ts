@@ -15,7 +15,7 @@ const [LINE_FEED, CARRIAGE_RETURN, SPACE] = [0x0a, 0x0d, 0x20];
 /** A longer token cannot be a number, or a field name from a rule. */
 const TOKEN_BYTES_MAX = 512;
 
-const EVENT_STREAM = "text/event-stream";
+export const EVENT_STREAM = "text/event-stream";
 const DATA = "data";
 
 export interface FieldReader {

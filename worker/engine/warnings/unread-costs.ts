@@ -11,7 +11,7 @@ import { writeLog } from "../log.ts";
 const PROBLEMS: Readonly<Record<Exclude<UnreadCause, "invalid">, string>> = {
   "no-cost": "costAfter returned no cost, for example because the response reports no usage",
   "cut-short": "the response was cut short before it reported its cost",
-  "no-response": "there was no response, because the handler failed or the client disconnected",
+  "no-response": "there was no response, because the client disconnected",
   "no-argument": "settle got undefined as the cost, for example because the response reports no usage",
 };
 
