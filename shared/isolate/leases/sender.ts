@@ -43,8 +43,14 @@ import { after, between, durationMs, earlier, later, NEVER, soonest } from "../.
 import type { ClientState } from "../clients/client-state.ts";
 import type { ClientTable } from "../clients/client-table.ts";
 import { type FailureCause, Outage } from "../outages/outage.ts";
-import { CONTENTION_PERIOD, WAIT_MAX, WATCHER_TIMEOUT } from "../timeouts.ts";
-import { WAITERS_MAX, type Waiter, WaiterQueue } from "../waiting/waiter-queue.ts";
+import { CONTENTION_PERIOD, WATCHER_TIMEOUT } from "../timeouts.ts";
+import {
+  HOLD_WAITERS_MAX,
+  isOverdue,
+  WAITERS_MAX,
+  type Waiter,
+  WaiterQueue,
+} from "../waiting/waiter-queue.ts";
 import { GrantLedger } from "./grant-ledger.ts";
 import {
   DEADLINE_FIRST_CONTACT,
@@ -166,11 +172,20 @@ export class LeaseSender {
    * notice must not pin the record forever.
    */
   hasWaiters(now: EpochMs): boolean {
-    return this.waiting > 0 && after(this.#queue.queuedAt, WAIT_MAX) > now;
+    return this.waiting > 0 && this.#queue.expiresAt > now;
   }
 
-  /** Queues a request, or returns the reason why it cannot wait. */
-  enqueue(cost: number, now: EpochMs, isOpen = false, holdMax?: number): Waiter | FailureCause {
+  /**
+   * Queues a request, or returns the reason why it cannot wait.
+   * @param isRequest true in a middleware
+   */
+  enqueue(
+    cost: number,
+    now: EpochMs,
+    isOpen = false,
+    holdMax?: number,
+    isRequest?: boolean,
+  ): Waiter | FailureCause {
     this.#forgetRoundTripIfIdle(now);
     this.#outage?.expire(now);
     if (this.cause !== undefined) {
@@ -180,7 +195,7 @@ export class LeaseSender {
     if (this.waiting >= WAITERS_MAX) {
       return "no-room";
     }
-    return this.#queue.add(cost, now, isOpen, holdMax);
+    return this.#queue.add(cost, now, isOpen, holdMax, isRequest && this.waiting < HOLD_WAITERS_MAX);
   }
 
   /** A call whose context has ended says nothing about the owner. The next lease request repeats its report. */
@@ -201,9 +216,9 @@ export class LeaseSender {
   }
 
   /** Returns when `on_failure` decides a waiting request if no reply arrives. */
-  getDeadlineAt({ queuedAt }: Waiter): EpochMs {
+  getDeadlineAt({ queuedAt, expiresAt }: Waiter): EpochMs {
     const at = this.call?.giveUpAt ?? after(later(queuedAt, this.#queue.heldUntil), this.deadline);
-    return earlier(at, after(queuedAt, WAIT_MAX));
+    return earlier(at, expiresAt);
   }
 
   /** Returns when a waiting request should poll again. The sending context cannot wake it. */
@@ -349,8 +364,8 @@ export class LeaseSender {
     const holds = waiters.flatMap(({ holdMax }, index) => (holdMax === undefined ? [] : index));
     // Each request waits for other requests' reservations until this time. The first lease request after that
     // sets `isLast`.
-    const waitEnds = waiters.map(({ queuedAt }) => after(queuedAt, this.#queue.reservationWaitMax));
-    const isLast = waiters.some((waiter) => this.#queue.isOverdue(waiter, now));
+    const waitEnds = waiters.map(({ waitsUntil }) => waitsUntil);
+    const isLast = waiters.some((waiter) => isOverdue(waiter, now));
     const openMs = between(now, waitEnds.find((at) => at > now) ?? after(now, REVOKE_TIMEOUT));
     const revokeMs = this.#contendedUntil > now ? REVOKE_TIMEOUT : 0;
     const spareMs = waiters.length > 0 ? getSpareMs(this.#client.rule, this.#roundTrip) : 0;

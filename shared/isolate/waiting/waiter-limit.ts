@@ -7,8 +7,7 @@
  * waiting requests.
  */
 
-import { between, type EpochMs, NEVER } from "../../time.ts";
-import { WAIT_MAX } from "../timeouts.ts";
+import { type EpochMs, NEVER } from "../../time.ts";
 import type { Waiter } from "./waiter-queue.ts";
 
 /**
@@ -54,9 +53,7 @@ export class WaiterLimit {
   }
 
   #prune(now: EpochMs): void {
-    this.#waiters = this.#waiters.filter(
-      ({ state, queuedAt }) => state === "waiting" && between(queuedAt, now) < WAIT_MAX,
-    );
+    this.#waiters = this.#waiters.filter(({ state, expiresAt }) => state === "waiting" && now < expiresAt);
     this.#prunedAt = now;
     this.#pruneAtLength = Math.max(WAITERS_PRUNE_MIN, 2 * this.#waiters.length);
   }

@@ -31,7 +31,16 @@ export const WAITERS_MAX: number = 3 * WANT_MAX;
  * response use the longer bound, which includes the origin's response time.
  */
 export const RESERVATION_WAIT_MAX: DurationMs = durationMs(1_000);
-const RESPONSE_WAIT_MAX: DurationMs = durationMs(5_000);
+export const RESPONSE_WAIT_MAX: DurationMs = durationMs(5_000);
+
+/**
+ * The bound in a middleware whose rule takes its cost from the response. A hold is usually far above that cost, and a
+ * language model responds slowly. A call cannot wait this long, because HTTP clients time out and fail open.
+ */
+const HOLD_WAIT_MAX: DurationMs = durationMs(30_000);
+
+/** Further requests of a client get the shorter bound. Otherwise a modest flood could reach WAITERS_MAX. */
+export const HOLD_WAITERS_MAX = 256;
 
 /** A request that waits for one client's owner. */
 export interface Waiter {
@@ -43,6 +52,10 @@ export interface Waiter {
   /** True if the cost may still be released, for example because another rule rejects the request. */
   readonly isOpen: boolean;
   readonly queuedAt: EpochMs;
+  /** Until when the request waits for quota that is reserved for other requests. */
+  readonly waitsUntil: EpochMs;
+  /** From this time, the request's context is assumed to have ended. */
+  readonly expiresAt: EpochMs;
   state: "waiting" | "granted" | "denied" | "failed";
   /** If granted: the request's reservation. */
   reservation: Reservation | undefined;
@@ -70,11 +83,11 @@ interface GrantedQuota {
 export class WaiterQueue {
   readonly #client: ClientState;
   /** How long a request waits for quota that is reserved for other requests. */
-  readonly reservationWaitMax: DurationMs;
+  readonly #reservationWaitMax: DurationMs;
   /** The requests that are not in a lease request yet, oldest first. */
   #waiters: Waiter[] = [];
-  /** When the latest request arrived. */
-  queuedAt: EpochMs = NEVER;
+  /** The latest `expiresAt` of any request. */
+  expiresAt: EpochMs = NEVER;
   /** Until when the queue waits for local requests that another rule has yet to decide. */
   heldUntil: EpochMs = NEVER;
 
@@ -83,7 +96,7 @@ export class WaiterQueue {
     const { rule } = client;
     // A rule that never rejects does not need to wait for the outcome of other requests.
     const waitsForReservations = rule.mode !== "shadow" && rule.action.kind !== "tag";
-    this.reservationWaitMax = !waitsForReservations
+    this.#reservationWaitMax = !waitsForReservations
       ? durationMs(0)
       : dependsOnResponse(rule)
         ? RESPONSE_WAIT_MAX
@@ -98,12 +111,18 @@ export class WaiterQueue {
     return this.#waiters[0];
   }
 
-  add(cost: number, now: EpochMs, isOpen: boolean, holdMax?: number): Waiter {
+  /** @param isPatient true if the request may wait for HOLD_WAIT_MAX */
+  add(cost: number, now: EpochMs, isOpen: boolean, holdMax?: number, isPatient?: boolean): Waiter {
+    const { rule } = this.#client;
+    const waitsForHolds = isPatient && rule.costAfter && !rule.count && this.#reservationWaitMax > 0;
+    const extraMs = durationMs(waitsForHolds ? HOLD_WAIT_MAX - RESPONSE_WAIT_MAX : 0);
     const waiter: Waiter = {
       cost,
       holdMax,
       isOpen,
       queuedAt: now,
+      waitsUntil: after(after(now, extraMs), this.#reservationWaitMax),
+      expiresAt: after(after(now, extraMs), WAIT_MAX),
       state: "waiting",
       reservation: undefined,
       retryAt: NEVER,
@@ -111,7 +130,7 @@ export class WaiterQueue {
       wake: () => {},
     };
     this.#waiters.push(waiter);
-    this.queuedAt = now;
+    this.expiresAt = later(this.expiresAt, waiter.expiresAt);
     this.heldUntil = earlier(this.heldUntil, now);
     return waiter;
   }
@@ -140,30 +159,25 @@ export class WaiterQueue {
    * the oldest has waited long. Otherwise they could take the quota as it returns, again and again.
    */
   take(now: EpochMs): Waiter[] {
-    const [first] = this.#waiters;
+    const first = this.#waiters.find((waiter) => isOverdue(waiter, now)) ?? this.first;
     if (first === undefined) {
       return [];
     }
     const minCost = between(first.queuedAt, now) > RESERVATION_WAIT_MAX ? first.cost : 0;
     // The owner ends all waits of a lease request together, so a request that may still wait for a response stays behind.
-    const isLast = this.reservationWaitMax === RESPONSE_WAIT_MAX && this.isOverdue(first, now);
+    const isLast = this.#reservationWaitMax === RESPONSE_WAIT_MAX && isOverdue(first, now);
     const taken: Waiter[] = [];
     const others: Waiter[] = [];
     for (const waiter of this.#waiters) {
       const isTaken =
         taken.length < WANT_MAX &&
         waiter.cost >= minCost &&
-        (!isLast || this.isOverdue(waiter, now)) &&
+        (!isLast || isOverdue(waiter, now)) &&
         first.limits.hasSameLimit(waiter.limits);
       (isTaken ? taken : others).push(waiter);
     }
     this.#waiters = others;
     return taken;
-  }
-
-  /** True if a request may no longer wait for the reservations of other requests. */
-  isOverdue({ queuedAt }: Waiter, now: EpochMs): boolean {
-    return between(queuedAt, now) >= this.reservationWaitMax;
   }
 
   /** Puts the requests that are still waiting back at the front of the queue. */
@@ -175,9 +189,10 @@ export class WaiterQueue {
   hold(undecided: readonly Waiter[], now: EpochMs): void {
     this.requeue(undecided);
     this.#waiters = this.#waiters.filter(isWaiting);
-    const [first] = undecided;
-    if (first !== undefined && this.#client.lease.balance.getOpenReserved(now) > 0) {
-      this.heldUntil = after(first.queuedAt, this.reservationWaitMax);
+    if (undecided.length > 0 && this.#client.lease.balance.getOpenReserved(now) > 0) {
+      // Ask again in any case, because another isolate may have released its reservations.
+      const askAt = after(now, RESPONSE_WAIT_MAX);
+      this.heldUntil = this.#waiters.reduce((at, { waitsUntil }) => earlier(at, waitsUntil), askAt);
     }
   }
 
@@ -240,9 +255,11 @@ export class WaiterQueue {
         waiter.cost = lease.estimateHold(waiter.holdMax, now);
       }
       const verdict = lease.check(waiter.cost, floor(now), now);
+      // A cached rejection may only mean that a shorter wait has ended, so the owner decides a long wait.
+      const isLongWait = between(waiter.queuedAt, waiter.waitsUntil) > RESPONSE_WAIT_MAX;
       if (verdict === "fits") {
         this.#grant(waiter, lease.balance.getReservableUntil(waiter.cost, now));
-      } else if (verdict === "denied") {
+      } else if (verdict === "denied" && !isLongWait) {
         deny(waiter, lease.blocks.getBlockedUntil(now, waiter.cost));
       }
     }
@@ -262,6 +279,9 @@ export class WaiterQueue {
     }
   }
 }
+
+/** True if a request may no longer wait for the reservations of other requests. */
+export const isOverdue = ({ waitsUntil }: Waiter, now: EpochMs): boolean => now >= waitsUntil;
 
 const isWaiting = ({ state }: Waiter): boolean => state === "waiting";
 

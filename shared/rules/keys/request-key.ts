@@ -47,6 +47,8 @@ export interface KeyAndCost {
    * Returns the client's network, if it is known. A client that uses many keys is recognised by its network.
    */
   getNetwork?(): KeyMessage;
+  /** The request's attributes. It is `undefined` for an API call, which passes its keys explicitly. */
+  readonly attributes?: RequestAttributes | undefined;
   /** True for `limiter.attempt`. It keeps its reservations while its work runs, and is exact by default. */
   readonly isAttempt?: boolean | undefined;
   /** Set while a request waits. If it returns true, the request is dropped instead of being allowed. */
@@ -55,8 +57,6 @@ export interface KeyAndCost {
 
 /** A request with everything needed to count and report it. */
 export interface CountedRequest extends KeyAndCost {
-  /** The request's attributes. It is `undefined` for an API call, which passes its keys explicitly. */
-  readonly attributes?: RequestAttributes | undefined;
   /** Returns the IP addresses to which a rule's network bans apply. */
   listAddresses(rule: Rule): readonly ClientAddress[];
   /** The rules that a call names, including those that do not count it. */

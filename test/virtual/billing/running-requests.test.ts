@@ -210,7 +210,7 @@ it("reservations that have used up a lease are not taken for a lost lease", asyn
   for (let sent = 0; sent < 12; sent++) {
     await Promise.all([first.fetch("/?cost=1"), site.advance(200)]);
   }
-  const running = startRequests(first, 1, "cost=0&seconds=50");
+  const running = startRequests(first, 1, "cost=0&seconds=80");
   await site.advance(35 * SECOND);
   await second.fetch("/?cost=19");
   await site.advance(SECOND);

@@ -7,8 +7,8 @@ import { HOLD_MAX_MS, type Job, type Program } from "./programs.ts";
 
 /** The time that a settlement may take to become known. */
 const SLACK_MS = 1_500;
-/** How long a request waits for reserved quota. */
-const WAIT_MS = 5_000;
+/** How long a request waits for reserved quota. It waits longer in a middleware with a cost from the response. */
+const [WAIT_MS, HOLD_WAIT_MS] = [5 * SECOND, 30 * SECOND];
 /** How long a handler's outcome still counts after a disconnect. */
 const ABANDONED_MS = 27 * SECOND;
 /** The cost of an evicted request can count as of this much later. */
@@ -27,6 +27,9 @@ interface Charge {
 export type Problem = readonly [kind: string, detail: string];
 
 const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
+
+const getWaitMs = (style: Program["style"]): number =>
+  style === "stream" || style === "costAfter" ? HOLD_WAIT_MS : WAIT_MS;
 
 function toCharge(job: Job, { style, rule, hold = 1 }: Program): Charge | undefined {
   const { askedAt, decidedAt, endedAt = Number.POSITIVE_INFINITY, leftAt, evictedAt, cost } = job;
@@ -51,6 +54,10 @@ function toCharge(job: Job, { style, rule, hold = 1 }: Program): Charge | undefi
     };
   }
   if (decidedAt === undefined) {
+    // The client has left while its request waited, so the handler never ran.
+    if (leftAt !== undefined && leftAt < askedAt + getWaitMs(style) + SLACK_MS) {
+      return undefined;
+    }
     throw new Error(`A job was never decided: ${JSON.stringify(job)}`);
   }
   const cutAt = leftAt === undefined ? endedAt : leftAt + (style === "status" ? ABANDONED_MS : 0);
@@ -111,13 +118,14 @@ export class CentralCounter {
       const isShared = this.#rejected.some(
         (other) => other !== job && Math.abs(other.decidedAt - decidedAt) < SECOND,
       );
+      const waitedUntil = askedAt + (this.#isSlots ? WAIT_MS : getWaitMs(this.#program.style));
       if (this.#isFree(askedAt, decidedAt)) {
         yield ["rejected with free quota", detail];
       }
       // The `retryAfter` of `reserve` assumes that all reservations will be charged.
       else if (retryAfter > 10 * 60 && this.#program.style !== "reserve") {
         yield ["long Retry-After for reserved quota", detail];
-      } else if (!isShared && this.#isFree(askedAt + WAIT_MS, askedAt + WAIT_MS)) {
+      } else if (!isShared && this.#isFree(waitedUntil, waitedUntil)) {
         yield ["did not wait", detail];
       }
     }

@@ -19,7 +19,7 @@ export interface Scenario {
 const CLIENTS = 4;
 const JOBS = 25;
 const ARRIVALS_MS = 6 * MINUTE;
-/** A client disconnects after this time at the earliest, when its request is decided. */
+/** A client disconnects after this time at the earliest, when its request is decided unless it waits for a hold. */
 const DECIDED_MS = 8 * SECOND;
 
 const FIRST_SEED = Number(process.env.SEED ?? 1);

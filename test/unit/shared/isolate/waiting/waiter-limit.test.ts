@@ -6,7 +6,7 @@ import { WAIT_MAX } from "../../../../../shared/isolate/timeouts.ts";
 import { WAITERS_MAX_ALL, WaiterLimit } from "../../../../../shared/isolate/waiting/waiter-limit.ts";
 import { WAITERS_MAX, type Waiter } from "../../../../../shared/isolate/waiting/waiter-queue.ts";
 import { DEADLINE_MAX } from "../../../../../shared/rules/parsing/rule-schema.ts";
-import { type EpochMs, NEVER } from "../../../../../shared/time.ts";
+import { after, type EpochMs, NEVER } from "../../../../../shared/time.ts";
 import { cases } from "../../../../length.ts";
 import { ManualWorld, ruleWith } from "../../../support/manual-world.ts";
 import { at, T0 } from "../../../support/test-owner.ts";
@@ -15,6 +15,8 @@ const createWaiter = (queuedAt: EpochMs): Waiter => ({
   cost: 1,
   isOpen: false,
   queuedAt,
+  waitsUntil: queuedAt,
+  expiresAt: after(queuedAt, WAIT_MAX),
   state: "waiting",
   reservation: undefined,
   retryAt: NEVER,
