@@ -49,7 +49,7 @@ export const CALLS = {
 
   async peek(api, input): Promise<LimitDecision> {
     const requests = parseLimitRequest(input, false, api.isBinding);
-    return toDecision(await peek(api.scope, toCalls(api, requests)));
+    return toDecision(await peek(api.scope, toCalls(api, requests, true)));
   },
 
   async acquire(api, input): Promise<LimitDecision> {
@@ -125,13 +125,13 @@ export function parseBody<Body extends NonNullable<Operation["body"]>>(
 }
 
 /** The API lists quotas in the order of the Worker's rules. */
-function toCalls(api: LimiterApi, requests: readonly LimitRequest[]): readonly Call[] {
+function toCalls(api: LimiterApi, requests: readonly LimitRequest[], isPeek?: boolean): readonly Call[] {
   const { rules } = api;
   const getIndex = ({ rule }: Call): number => rules.handles.indexOf(rules.listByName(rule)[0]);
-  return requests.map((request) => toCall(api, request)).sort((a, b) => getIndex(a) - getIndex(b));
+  return requests.map((request) => toCall(api, request, isPeek)).sort((a, b) => getIndex(a) - getIndex(b));
 }
 
-function toCall(api: LimiterApi, request: LimitRequest): Call {
+function toCall(api: LimiterApi, request: LimitRequest, isPeek = false): Call {
   const { baseRuleName } = api.rules.listByName(request.rule)[0].rule;
   // The limiter's methods apply the rule's ban to its windows, and their receipts name the window.
   if (baseRuleName !== undefined) {
@@ -141,6 +141,8 @@ function toCall(api: LimiterApi, request: LimitRequest): Call {
   }
   return {
     ...applyOptions(api, request),
+    // A counting call that could have passed a limit gets the rule's, as in code.
+    ...(api.isBinding && !isPeek && { ignoresLastLimit: true }),
     cost: request.cost && ceilCost(request.cost),
     overflow: request.drain ? "drain" : undefined,
   };

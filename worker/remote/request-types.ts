@@ -35,8 +35,7 @@ export interface LimitRequest {
 export interface BindingOptions {
   /**
    * The limit for this call, which takes precedence over the plan's. The key keeps its counter when its limit changes.
-   * `null` and `undefined` select the limit of the plan or the rule. Under a rule without plans, a call that omits the
-   * field keeps the client's last limit.
+   * Without it, the limit of the plan or the rule applies. Only a `peek` that omits the field keeps the client's last limit.
    */
   readonly limit?: number | "unlimited" | null | undefined;
   /**

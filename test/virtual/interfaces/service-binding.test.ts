@@ -1,6 +1,7 @@
 /** The methods of `RateLimiter`, compared with the limiter in the same Worker. */
 import { expect, it } from "vitest";
 import { deploy, type Scope, SECOND } from "../support/deployment.ts";
+import { ADMIN_TOKEN, callApi } from "../support/requests.ts";
 
 const rules = { api: { match: false, limit: 3, limits: { pro: 9 }, window: "month" } } as const;
 
@@ -56,3 +57,22 @@ it("the commands accept an integer key, and null for a plan or an anchor", async
   await service.block("api", 42, 60);
   expect(await limiter.peek("api", 42)).toMatchObject({ reason: "blocked" });
 });
+
+it.each(["limit", "acquire"] as const)(
+  "%s without a limit gets the rule's, and an HTTP call keeps the last one",
+  async (method) => {
+    const plain = { api: { match: false, limit: 3, window: "month" } };
+    const isolate = (await deploy({ env: { RULES: plain, ADMIN_TOKEN } })).startIsolate();
+    const client = { rule: "api", key: "ann" };
+    const decide = (fields?: object) => isolate.service[method]({ ...client, ...fields });
+    expect(await decide({ limit: 50, cost: 5 })).toMatchObject({ success: true, limit: 50 });
+    expect((await callApi(isolate, `/v1/${method}`, client)).body.decision).toMatchObject({
+      success: true,
+      limit: 50,
+    });
+
+    expect(await decide()).toMatchObject({ success: false, limit: 3 });
+    expect(await decide({ limit: 50 })).toMatchObject({ success: true, limit: 50 });
+    expect(await isolate.service[method]({ all: [client] })).toMatchObject({ success: false, limit: 3 });
+  },
+);
