@@ -156,6 +156,22 @@ export function listAlternativeKeys(
   return isList ? [...keys, formatCustomKey(groupAddresses(extractor, list))] : keys;
 }
 
+/**
+ * A call counts `[request, "ann"]` as `["ip=203.0.113.9","ann"]`. For a list with the bare IP address, this returns that
+ * key in the form of `resolveLookupKey`.
+ */
+export function listKeysWithRequest(extractor: KeyExtractor, text: string): readonly string[] {
+  const items: readonly string[] = JSON.parse(normalizeList(text) ?? "[]");
+  const index = items.findIndex(looksLikeIpAddress);
+  return index < 0
+    ? []
+    : [
+        formatCustomKey(
+          groupAddresses(extractor, JSON.stringify(items.with(index, IP_PREFIX + items[index]))),
+        ),
+      ];
+}
+
 const isKeyItem = (item: unknown): boolean => typeof item === "string" || Number.isFinite(item);
 
 function listRequestKeys(

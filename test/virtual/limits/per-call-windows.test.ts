@@ -23,7 +23,7 @@ let site: Deployment;
 let first: DefaultWorker["limiter"];
 let second: DefaultWorker["limiter"];
 /** This isolate makes no call with a window, and is in another region. */
-let operator: Isolate;
+let operator: Isolate<DefaultWorker>;
 
 beforeEach(async () => {
   site = await deploy({ rules, env: { ADMIN_TOKEN } });
@@ -139,5 +139,37 @@ describe("calls with a window", () => {
     const range = { from: site.now - 2 * HOUR, to: site.now + 2 * HOUR };
     await site.advance(MINUTE);
     expect(await first.usage("billed", "bob", range)).toMatchObject({ allowed: 4, rejected: 2 });
+  });
+});
+
+describe("a command that omits the window of the client's calls", () => {
+  const COMMANDS = {
+    reset: (key: string) => operator.limiter.reset("billed", key),
+    override: (key: string) => operator.limiter.override("billed", key, 50, "forever"),
+    topUp: (key: string) => operator.limiter.topUp("billed", key, 50, { carryOver: true }),
+    setCount: (key: string) => operator.limiter.setCount("billed", key, 1),
+    refund: (key: string) => operator.limiter.refund("billed", key),
+    "the binding's topUp": (key: string) => operator.service.topUp({ rule: "billed", key, amount: 50 }),
+    "reset over HTTP": (key: string) => operate("reset", { rule: "billed", key }),
+  };
+
+  it.each(Object.entries(COMMANDS))("%s names that window, and only for that client", async (_, run) => {
+    await first.limit("billed", "ann", { window: "day" });
+    await first.limit("billed", "bob");
+    await first.limit("billed", "eve", { window: "week" });
+    await site.advance(MINUTE);
+
+    expect((await run("ann")).warning).toContain('the window "day"');
+    expect((await run("bob")).warning).toBeUndefined();
+    expect((await run("new")).warning ?? "").not.toContain("the window");
+  });
+
+  it("has no warning with that window", async () => {
+    await first.limit("billed", "ann", { window: "day" });
+    expect((await operator.limiter.reset("billed", "ann", { window: "day" })).warning).toBeUndefined();
+  });
+
+  it("gets an error that lists the calendar windows if it misspells one", async () => {
+    await expect(first.reset("billed", "ann", { window: "daily" as "day" })).rejects.toThrow('"month"');
   });
 });

@@ -1,7 +1,8 @@
 /** Operations that name a client by a bare value, such as an API key, act on the counter that the client uses. */
 import { describe, expect, it } from "vitest";
-import { MINUTE, SECOND } from "../support/deployment.ts";
+import { deploy, MINUTE, SECOND } from "../support/deployment.ts";
 import { createIp, createKey, deployKeyedWorker } from "../support/keyed-worker.ts";
+import { ADMIN_TOKEN, callApi } from "../support/requests.ts";
 
 const { visit, code, binding, http, cli, advance, getSite, deployEmpty } = deployKeyedWorker();
 
@@ -318,5 +319,45 @@ describe("a key that no client can have", () => {
     expect(await code("block", "bearer", "header:other=secret", 60)).toMatchObject({ reason: "blocked" });
     expect(getSite().logs("ineffective-call")).toContainEqual(expect.objectContaining({ rule: "bearer" }));
     expect(JSON.stringify(getSite().logs("ineffective-call"))).not.toContain("secret");
+  });
+});
+
+describe("a list with an IP address, if a login counts by the request,", () => {
+  async function lockOut(ip: string) {
+    const site = await deploy({
+      rules: { login: { match: false, limit: 2, window: "1h" } },
+      env: { ADMIN_TOKEN },
+    });
+    const [isolate, support] = site.startIsolates(2);
+    const logIn = async (name: string) =>
+      (await isolate.limiter.limit("login", [isolate.createRequest("/", { ip }), name])).success;
+    for (const name of ["ann", "bob"]) {
+      expect([await logIn(name), await logIn(name), await logIn(name)]).toEqual([true, true, false]);
+    }
+    return { site, support, logIn };
+  }
+
+  it.each([
+    ["code", "203.0.113.5"],
+    ["code", "2001:db8::5"],
+    ["the binding", "203.0.113.5"],
+    ["HTTP", "203.0.113.5"],
+  ] as const)("resets that client in %s for %s, and no other", async (way, ip) => {
+    const { site, support, logIn } = await lockOut(ip);
+    await {
+      code: () => support.limiter.reset("login", [ip, "ann"]),
+      "the binding": () => support.service.reset("login", [ip, "ann"]),
+      HTTP: () => callApi(support, "/v1/reset", { rule: "login", key: JSON.stringify([ip, "ann"]) }),
+    }[way]();
+    await site.advance(SECOND);
+    expect([await logIn("ann"), await logIn("bob")]).toEqual([true, false]);
+  });
+
+  it("is another counter in a counting call, which also gets its own first charge", async () => {
+    const { support } = await lockOut("203.0.113.5");
+    expect((await support.limiter.limit("login", ["203.0.113.5", "ann"])).success).toBe(true);
+
+    await support.limiter.charge("login", ["203.0.113.6", "eve"], 2);
+    expect((await support.limiter.limit("login", ["203.0.113.6", "eve"])).success).toBe(false);
   });
 });

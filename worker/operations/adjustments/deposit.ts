@@ -41,9 +41,10 @@ export async function pickAccount(scope: Scope, candidates: Candidates, isRemova
     return first;
   }
   // A key function names its clients `key=…`. Of the values of the rule's own key, the bearer token comes last.
+  // A list is expected as it was passed.
   const hasFunction = first.handle.hasKeyFunction;
-  const expected = others.filter(({ key }) =>
-    hasFunction ? key.startsWith("key=") : !key.startsWith("ip="),
+  const expected = others.filter(
+    ({ key }) => (hasFunction ? key.startsWith("key=") : !key.startsWith("ip=")) && !key.includes('"ip='),
   );
   const peeked = await Promise.all(
     [...new Set([...expected.reverse(), ...candidates])].map(async (request) => ({

@@ -23,7 +23,7 @@ export type Candidates = readonly [Counter, ...Counter[]];
  */
 export function listCandidates(scope: Scope, call: Call, isLookup = false): Candidates {
   const first = resolveCall(scope, call, isLookup);
-  const others = call.isComposite || call.byHash ? [] : first.handle.listAlternatives(call.key, isLookup);
+  const others = call.byHash ? [] : first.handle.listAlternatives(call.key, isLookup, call.isComposite);
   return [first, ...others.map((key) => resolveCall(scope, { ...call, key }, true))];
 }
 

@@ -16,6 +16,7 @@ import { KEY_HASH_PATTERN } from "../../engine/owners/named-key.ts";
 import { type Scope, sendToOwner } from "../call.ts";
 import type { AdjustmentType } from "../request-bounds.ts";
 import { type Candidates, rankUse, warnIneffective } from "./candidates.ts";
+import { findOtherWindow } from "./other-windows.ts";
 
 type Operation = "inspect" | "reset" | "unblock" | "unban" | "block" | "override" | AdjustmentType | "peek";
 
@@ -81,7 +82,7 @@ function findDoubt({ caller }: Scope, candidates: Candidates, operation: Operati
 }
 
 /**
- * Returns a warning if the key is in doubt, and none of its counters is known to be in use.
+ * Returns a warning if none of the key's counters is known to be in use, and the key is in doubt or has another window.
  * @param accounts the owners' replies to the operation
  */
 export async function warnIfUnmatched(
@@ -93,8 +94,15 @@ export async function warnIfUnmatched(
   const [first] = candidates;
   const isUsed = ({ credits: _, ...account }: CommandResult): boolean =>
     rankUse(operation === "set-count" ? { ...account, count: 0, found: false } : account) > 0;
-  const doubt = !accounts.some(isUsed) && findDoubt(scope, candidates, operation);
-  if (!doubt || candidates.some((one) => one.hasCounted)) {
+  if (accounts.some(isUsed) || candidates.some((one) => one.hasCounted)) {
+    return undefined;
+  }
+
+  // A ban also applies under the rule's windows.
+  const needsWindow = !["peek", "inspect", "block"].includes(operation);
+  const missedWindow = needsWindow ? await findOtherWindow(scope, candidates) : undefined;
+  const doubt = missedWindow ?? findDoubt(scope, candidates, operation);
+  if (!doubt) {
     return undefined;
   }
   // A ban and an override do not wait for the isolates' reports, so their replies lack the usage of a client below the threshold.
