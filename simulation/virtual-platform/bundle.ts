@@ -30,7 +30,7 @@ const MODULE_START = /^(?=\/\/ [^@])/m;
  * These modules are pure, so they are evaluated once for all isolates. With a copy of each class for every isolate, V8
  * could not optimize any property access.
  */
-const PURE_MODULE = /^\/\/ (shared|.*node_modules\/(valibot|msgpackr))\//;
+const PURE_MODULE = /^\/\/ (shared|plugins\/\w+\/logic|.*node_modules\/(valibot|msgpackr))\//;
 
 /**
  * @param source the root folder of this repository or of a release, by default the former

@@ -42,7 +42,7 @@ const code = `
     const until = Date.now() + 60_000;
     await hub.ruleChanges([{ id: 1, ruleVersion, until, keptUntil: until }]);
     const ban = { key, ruleVersion, epoch: 1, version: 1, claimedMs: 0, recall: [], barredMs: 60_000, byHand: true };
-    await hub.announce(encodeAnnouncements([ban]));
+    await hub.announce(encodeAnnouncements([{ ...ban, manual: { rule: "test", blocks: { until } } }]));
   }
   const fill = {
     owner: (owner) => owner.ask(encodeFrame({ want: [1] })),

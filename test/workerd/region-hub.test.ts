@@ -142,13 +142,12 @@ describe.each([
     const missed = await returning.next();
     expect(missed.news.map(({ key }) => key.at(-1))).toEqual(["5"]);
     expect(listBanned(missed)).toEqual([1, 5]);
-    // Listing the claims reads the stored bans, and deletes those that have ended.
+    // Listing the claims reads the stored bans. Each has one row.
     const claims = await hub.claims(["00112233445566aa"], 9);
     expect(claims.map(({ key }) => key.at(-1)).sort()).toEqual(["1", "5"]);
-    const rows = await runInDurableObject(hub, (_hub, { storage }) => [
-      ...storage.kv.list({ prefix: "blocked:" }),
-    ]);
-    expect(rows.map(([name]) => name.at(-1))).toEqual(["1", "5"]);
+    const rows = await runInDurableObject(hub, (_hub, { storage }) => [...storage.kv.list({ prefix: "" })]);
+    const banRows = rows.filter(([name]) => name.endsWith(getKey(1)) || name.endsWith(getKey(5)));
+    expect(banRows.map(([name]) => name.at(-1))).toEqual(["1", "5"]);
     for (const { socket } of [subscriber, newcomer, returning]) {
       socket.close();
     }
@@ -161,7 +160,13 @@ describe.each([
     await hub.announce(encodeAnnouncements([createBan(1, 1, 3_600_000)]));
     await subscriber.next();
     const cached = await runInDurableObject(hub, (_hub, { storage }) => storage.kv.get("list-tags"));
-    expect(cached).toMatchObject([{}, { size: 1 }, true, [{ rule: "test", version: "00112233445566aa" }]]);
+    expect(cached).toMatchObject([
+      {},
+      { size: 1 },
+      true,
+      [{ rule: "test", version: "00112233445566aa" }],
+      { size: 1 },
+    ]);
     subscriber.socket.close();
   });
 

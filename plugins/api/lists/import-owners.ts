@@ -105,7 +105,7 @@ export async function announceToHubs(
   if (announcements.length === 0) {
     return;
   }
-  // With `byHand`, each hub would also send the newest 2,048 bans in full to every new isolate.
+  // With `byHand`, the imported bans would fill the dashboard and the list of claims.
   const frame = encodeAnnouncements(
     announcements.map(({ byHand: _, ...rest }) => ({ ...rest, imported: true })),
   );

@@ -1,7 +1,8 @@
 /** A client's manual and automatic bans through an upgrade and a rollback. */
 import { describe, expect, it } from "vitest";
+import { REGIONS } from "../../../shared/places/region.ts";
 import { PREVIOUS } from "../../previous-release.ts";
-import { deploy, HOUR, MINUTE } from "../support/deployment.ts";
+import { deploy, HOUR, MINUTE, SECOND } from "../support/deployment.ts";
 import { ADMIN_TOKEN, createFrontEnds } from "../support/front-ends.ts";
 import { COMMITS, loadRecording } from "./recording.ts";
 
@@ -33,6 +34,82 @@ it.skipIf(PREVIOUS === undefined)(
     expect([await isAllowedAfter(23 * HOUR), await isAllowedAfter(2 * HOUR)]).toEqual([false, true]);
   },
 );
+
+describe.skipIf(PREVIOUS === undefined)("bans under a rule with a local allowance", () => {
+  async function startBans(source: string | undefined) {
+    const rules = { api: { match: { path: "/" }, limit: 100, window: "1m" } } as const;
+    const site = await deploy({ rules, env: { ADMIN_TOKEN }, source });
+
+    /** Returns the rows that the hubs have written. */
+    async function ban(ip: string): Promise<number> {
+      site.platform.takeMeter();
+      await site.startIsolate().limiter.block("api", ip, "1d");
+      await site.advance(MINUTE);
+      return site.platform.takeMeter().hub.rowsWritten;
+    }
+
+    /** Expects that exactly these clients are listed, and that a new isolate in another region rejects them. */
+    async function expectBanned(ips: readonly string[]): Promise<void> {
+      const isolate = site.startIsolate("NRT");
+      await isolate.fetch("/", { ip: "192.0.2.1" });
+      expect((await isolate.limiter.listBlocks()).blocks).toHaveLength(ips.length);
+      await site.advance(SECOND);
+      for (const ip of [ANN, BOB, EVE]) {
+        expect((await isolate.fetch("/", { ip })).status, ip).toBe(ips.includes(ip) ? 429 : 200);
+      }
+      await site.advance(MINUTE);
+    }
+
+    async function countClaims(): Promise<number> {
+      const headers = { Authorization: `Bearer ${ADMIN_TOKEN}` };
+      const response = await site.startIsolate().fetch("/_onecount/v1/claims", { headers });
+      return (await response.json<{ claims: unknown[] }>()).claims.length;
+    }
+
+    return { site, ban, expectBanned, countClaims };
+  }
+  const [ANN, BOB, EVE] = ["198.51.100.1", "198.51.100.2", "198.51.100.3"] as const;
+
+  it("outlast an upgrade, a rollback and another upgrade", async () => {
+    const { site, ban, expectBanned, countClaims } = await startBans(PREVIOUS);
+    await ban(ANN);
+    await site.redeploy({ source: undefined });
+    await ban(BOB);
+    expect(await countClaims()).toBe(2);
+
+    await site.redeploy({ source: PREVIOUS });
+    await expectBanned([ANN, BOB]);
+    await site.startIsolate().limiter.unban("api", ANN);
+    await ban(EVE);
+
+    await site.redeploy({ source: undefined });
+    await expectBanned([BOB, EVE]);
+    expect(await countClaims()).toBe(2);
+    const names = site.objects("hub").flatMap(({ storage }) => [...storage.rows.keys()]);
+    expect(names.filter((name) => name.startsWith("blocked:"))).toEqual([]);
+  });
+
+  it.each([
+    ["Workers", PREVIOUS, undefined],
+    ["objects", undefined, PREVIOUS],
+  ])("apply beside %s of version 0.11.0", async (_, workers, objects) => {
+    const { site, ban, expectBanned, countClaims } = await startBans(workers);
+    await site.redeployObjects({ source: objects });
+    await ban(ANN);
+    expect(await countClaims()).toBe(1);
+    await expectBanned([ANN]);
+  });
+
+  it("write one row less in each hub than in version 0.11.0", async () => {
+    const rows: number[] = [];
+    for (const source of [PREVIOUS, undefined]) {
+      const { ban } = await startBans(source);
+      await ban(ANN);
+      rows.push(await ban(BOB));
+    }
+    expect(rows[1]).toBe(Number(rows[0]) - REGIONS.length);
+  });
+});
 
 describe("in a row of version 0.10.0, which has one end for both kinds of ban", () => {
   const commit = COMMITS["0.10.0"];

@@ -34,11 +34,11 @@ function createStorage(rows: Rows): CountingStorage {
   return kv;
 }
 
-/** A manual ban as version 0.1.0 stored it. */
-function storeBan(client: number, barredMs = HOUR): Rows {
+/** The announcement of a manual ban as version 0.1.0 stored it. Later versions add `manual`. */
+function storeBan(client: number, barredMs = HOUR, fields: object = {}): Rows {
   const key = getKey(client);
   const ban = { key, ruleVersion: RULE, label: `c${client}`, epoch: 1, version: 1, claimedMs: 0, recall: [] };
-  const news = encodeEnvelope(3, [{ ...ban, barredMs, byHand: true }]);
+  const news = encodeEnvelope(3, [{ ...ban, barredMs, byHand: true, ...fields }]);
   return { [`blocked:${RULE}.${key}`]: { at: at(0), news } };
 }
 
@@ -48,6 +48,7 @@ const createEntry = (client: number) => ({
   label: `c${client}`,
   until: at(HOUR),
 });
+const announced = { epoch: 1, version: 1 };
 
 function readBans(kv: Kv) {
   const store = new ListStore({ kv }, NOW);
@@ -56,8 +57,20 @@ function readBans(kv: Kv) {
   return {
     entries: store.readPage(query, NOW),
     tagged: [1, 2, 3].filter((client) => table.has(getListTag(getKey(client)))),
+    newest: store
+      .readNewestBans()
+      .map(({ label }) => label)
+      .sort(),
+    oldRows: [...kv.list({ prefix: "blocked:" })],
   };
 }
+
+const expectBans = (entries: readonly ReturnType<typeof createEntry>[]) => ({
+  entries: entries.map((entry) => ({ ...entry, announced })),
+  tagged: entries.map(({ key }) => Number(key[0])),
+  newest: entries.map(({ label }) => label),
+  oldRows: [],
+});
 
 function readClaims(kv: Kv) {
   const store = new ClaimStore(kv);
@@ -105,7 +118,7 @@ const CASES: readonly [name: string, rows: Rows, read: (kv: Kv) => unknown, expe
     "manual bans without list entries",
     { ...storeBan(1), ...storeBan(2), ...storeBan(3, 500) },
     readBans,
-    { entries: [createEntry(1), createEntry(2)], tagged: [1, 2] },
+    expectBans([createEntry(1), createEntry(2)]),
   ],
   [
     "a manual ban that version 0.1.0 added beside a list",
@@ -116,13 +129,25 @@ const CASES: readonly [name: string, rows: Rows, read: (kv: Kv) => unknown, expe
       "list-tags": [{ id: "a", until: at(HOUR) }, new Map([[getListTag(getKey(1)), at(HOUR)]])],
     },
     readBans,
-    { entries: [REASONED_ENTRY, createEntry(2)], tagged: [1, 2] },
+    expectBans([REASONED_ENTRY, createEntry(2)]),
   ],
   [
     "a manual ban beside automatic bans",
     { ...storeBan(1), "auto-bans": new Map([[0xabc, at(HOUR)]]) },
     readBans,
-    { entries: [createEntry(1)], tagged: [1] },
+    expectBans([createEntry(1)]),
+  ],
+  [
+    "a manual ban of version 0.11.0, beside a lifted one and a damaged one",
+    {
+      ...storeBan(1, HOUR, { manual: { rule: "api", blocks: { until: at(HOUR) } } }),
+      ...storeBan(2, HOUR, { manual: { rule: "api", blocks: { until: at(HOUR) } } }),
+      "blocked:damaged": { at: at(0), news: new Uint8Array([1, 2, 3]) },
+      [`list:blocks:${RULE}.${getKey(1)}`]: REASONED_ENTRY,
+      "list-tags": [{ id: "a", until: at(HOUR) }, new Map([[getListTag(getKey(1)), at(HOUR)]]), true, []],
+    },
+    readBans,
+    expectBans([REASONED_ENTRY]),
   ],
   [
     "automatic bans beside claims with and without a rule",
@@ -232,13 +257,6 @@ describe.each(CASES)("%s", (_, rows, read, expected) => {
     const listed = list.mock.results.reduce((sum, { value }) => sum + Math.max(1, value.length), 0);
     expect(get.mock.calls.length + listed).toBeLessThanOrEqual(4);
   });
-});
-
-it("does not scan the manual bans just because the hub has hibernated before it cached their tags", () => {
-  const kv = createStorage({ ...storeBan(1), [`list:blocks:${RULE}.${getKey(1)}`]: REASONED_ENTRY });
-  const list = vi.spyOn(kv, "list");
-  migrateHub(kv, NOW);
-  expect(list).not.toHaveBeenCalledWith({ prefix: "blocked:" });
 });
 
 it("writes nothing to an empty hub", () => {
