@@ -1,5 +1,6 @@
 /** Parses the command line of `npm run bench`. */
 
+import { globSync } from "node:fs";
 import { fail, parseOptions } from "../../cli/terminal/run.ts";
 import { parseIntegerOption } from "../../cli/terminal/values.ts";
 import { quote } from "../../shared/quote.ts";
@@ -108,6 +109,10 @@ function parseBeside(commit: string | undefined): Context["beside"] {
       ? releasedSource(commit ?? PREVIOUS_RELEASE)
       : undefined;
   if (source !== undefined) {
+    // Such a commit would ignore the scenarios' rules, run without limits, and look fast.
+    if (globSync("shared/rules/**/rule-table.ts", { cwd: source }).length === 0) {
+      fail(`--beside: expected a commit that reads RULES as a table, got ${quote(commit)}`);
+    }
     return { name: commit ?? `release ${PREVIOUS_RELEASE}`, source, isRequested: commit !== undefined };
   }
   if (commit !== undefined) {
