@@ -10,9 +10,10 @@ import { keepFilesInMemory } from "./test/tmpfs.ts";
 const { filter, options } = parseCLI(["vitest", ...process.argv.slice(2)], { allowUnknownOptions: true });
 /** A file that is named on the command line always runs, whatever its level. */
 const hasFileFilter = filter.length > 0;
-const exclude = hasFileFilter ? [] : [...RELEASE_FILES, ...(isFull ? [] : CI_FILES)];
 /** A plain `npm test` runs only one file of the projects `workerd-first`, `cluster`, `browser` and `package`. */
 const isPlainRun = !isFull && !hasFileFilter && options.project === undefined;
+process.env.TEST_PLAIN_RUN = String(isPlainRun);
+const exclude = hasFileFilter ? [] : [...RELEASE_FILES, ...(isPlainRun ? CI_FILES : [])];
 const skippedFilesReporter = {
   onTestRunEnd: () =>
     console.log(

@@ -1,5 +1,7 @@
 /** Bans, overrides, credits and top-ups follow their client when its rule is edited, or the secret changes. */
+
 import { describe, expect, it } from "vitest";
+import { isPlainRun } from "../../length.ts";
 import { DAY, deploy, HOUR, MINUTE, type Rules, SECOND } from "../support/deployment.ts";
 import { ADMIN_TOKEN, createFrontEnds } from "../support/front-ends.ts";
 
@@ -410,7 +412,7 @@ it("a ban reaches the counters of plans and of other windows", async () => {
   expect((await fetch("/", { ip: "203.0.113.8", method: "POST" })).status).toBe(200);
 });
 
-it("a client that the hub's full list leaves out is still found", async () => {
+it.skipIf(isPlainRun)("a client that the hub's full list leaves out is still found", async () => {
   const site = await deploy({ rules: { api: minute }, constants: { LIST_TAGS_MAX: 2 } });
   const keys = ["ann", "bob", "cy", "dan"];
   for (const key of keys) {

@@ -1,7 +1,7 @@
 /** Each collector misses other usage. Together they have all of it, so every view must too. */
 import { expect, it } from "vitest";
 import { seededRandom } from "../../../simulation/tools/random.ts";
-import { cases } from "../../length.ts";
+import { cases, isPlainRun } from "../../length.ts";
 import { listSeeds, pick } from "../models/plain-object/draw.ts";
 import { DAY, HOUR } from "../support/deployment.ts";
 import { deployUsage, JANUARY } from "../support/usage-views.ts";
@@ -38,7 +38,7 @@ it("an invoice is not final while the collectors cannot compare their records, a
   await expectTotals();
 });
 
-it("the hours on which the collectors disagree need not fit into one reply", async () => {
+it.skipIf(isPlainRun)("the hours on which the collectors disagree need not fit into one reply", async () => {
   const { site, send, expectTotals } = await deployUsage({ constants: { USAGE_RESULT_ROWS_MAX: 5 } });
   site.network.fail({ method: "usageSince" });
   for (const collector of ["a", "b", "a", "b"] as const) {

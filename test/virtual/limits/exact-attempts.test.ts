@@ -1,5 +1,7 @@
 /** `limiter.attempt` is exact under a limit of any size, unless the rule sets its own accuracy. */
+
 import { describe, expect, it } from "vitest";
+import { isPlainRun } from "../../length.ts";
 import { createLogin, SETUPS } from "../support/attempts.ts";
 import { deploy, SECOND } from "../support/deployment.ts";
 
@@ -24,12 +26,15 @@ describe.each(SETUPS)("%s", (setup) => {
     return { site, isolates, countChecked };
   }
 
-  it.each([11, 20, 50])("a limit of %i allows no further parallel guesses", async (limit) => {
-    const { countChecked } = await start({ key: "ann" }, { limit });
-    expect(await countChecked(150, "wrong")).toBe(limit);
-  });
+  it.each(isPlainRun ? [11] : [11, 20, 50])(
+    "a limit of %i allows no further parallel guesses",
+    async (limit) => {
+      const { countChecked } = await start({ key: "ann" }, { limit });
+      expect(await countChecked(150, "wrong")).toBe(limit);
+    },
+  );
 
-  it.each<[string, object, object]>([
+  it.skipIf(isPlainRun).each<[string, object, object]>([
     ["a plan", { plan: "pro" }, { limits: { pro: 30 } }],
     ["the call", { limit: 30 }, {}],
     ["a token bucket", {}, { limit: 30, algorithm: "token-bucket" }],

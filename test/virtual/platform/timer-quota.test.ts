@@ -1,6 +1,6 @@
 /** workerd allows one invocation 10,000 timers. */
 import { expect, it } from "vitest";
-import { isFull } from "../../length.ts";
+import { isFull, isPlainRun } from "../../length.ts";
 import { deploy, MINUTE, SECOND } from "../support/deployment.ts";
 
 it("5,200 calls at once are decided by their owners", async () => {
@@ -15,7 +15,7 @@ it("5,200 calls at once are decided by their owners", async () => {
   expect(new Set(sources)).toEqual(new Set(["owner"]));
 });
 
-it.each(isFull ? (["cut", "fail"] as const) : (["cut"] as const))(
+it.skipIf(isPlainRun).each(isFull ? (["cut", "fail"] as const) : (["cut"] as const))(
   "5,200 calls on a busy machine are decided in an outage (%s), and leave most timers to the application",
   async (fault) => {
     const site = await deploy({

@@ -1,5 +1,7 @@
 /** Draws ordinary rules and traffic from a seed. */
+
 import { drawBelow, type Random, seededRandom, seedFor } from "../../../../simulation/tools/random.ts";
+import { isPlainRun } from "../../../length.ts";
 import {
   type Arrival,
   type Case,
@@ -149,7 +151,8 @@ export function drawCase(seed: number): Case {
 
 /** `SEED=7` replays one case, and `SEED=1000 SEEDS=500` runs 500 cases from that seed on. */
 export function listSeeds(defaultCount: number): number[] {
-  const { SEED, SEEDS = SEED === undefined ? defaultCount : 1 } = process.env;
+  const count = isPlainRun ? Math.ceil(defaultCount / 3) : defaultCount;
+  const { SEED, SEEDS = SEED === undefined ? count : 1 } = process.env;
   return Array.from({ length: Number(SEEDS) }, (_, index) => Number(SEED ?? 1) + index);
 }
 
