@@ -325,7 +325,7 @@ const CLIENTS: Descriptions = {
     result: showAccount({ limit: 100, override: { limit: 100, until: NOW + 3_600_000 } }),
   },
   changeClients: {
-    summary: "Ban, unban or unblock several clients",
+    summary: "Ban, unban or reset several clients",
     body: {
       ...json("BulkRequest", {
         what: "block",
@@ -337,7 +337,7 @@ const CLIENTS: Descriptions = {
       fields: {
         rule,
         who,
-        what: "`block` bans the clients. `unban` lifts their bans. `unblock` also resets their counters.",
+        what: "`block` bans the clients. `unban` lifts their bans. `reset` resets their counters, and `unblock` does both.",
         keys: "The hashes of the clients' keys.",
         common: "What the clients have in common, for the audit log.",
         seconds: "How long the bans last. Required if `what` is `block`.",

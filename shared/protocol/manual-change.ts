@@ -17,6 +17,10 @@ export interface ManualChangeView {
   /** Set instead of `seconds` for a permanent ban or override. */
   readonly forever?: true;
   readonly limit?: number | null;
+  /** For a top-up. It is negative if credits were taken back. */
+  readonly amount?: number;
+  /** Set if a top-up has changed the client's credits. */
+  readonly carryOver?: true | undefined;
   /** For a group of clients: how many were changed. `hash` then holds their common attributes as JSON. */
   readonly clients?: number;
   /** For the site-wide ban of an IP address: that client under the rules, as rule version and key hash. */

@@ -363,11 +363,19 @@ function defineAttackTests(display: keyof typeof BOTS): void {
       // The bots keep their counters, so they are still over the limit.
       await waitForText(getCell(group, "Status"), /^Over/);
       await group.locator(".who").click();
+      await act(page, "Ban all");
       await act(page, "Reset counters");
       await waitForText(
         page.locator("#notice"),
         `Reset the counter of ${bots} of ${bots} clients under search.`,
       );
+
+      // The bans have outlasted the reset.
+      await goTo(page, "Bans and overrides");
+      await waitForText(rows, new RegExp(`^${bots} similar clients`));
+      await goTo(page, "Clients");
+      await group.locator(".who").click();
+      await act(page, "Lift bans");
       await group.waitFor({ state: "detached" });
     },
   );

@@ -203,6 +203,7 @@ describeInBrowser("the status of a client", { timeout: 180_000 }, () => {
     await search(page, "umbrella", /: (rejected|limited) by overrides/);
 
     await page.getByRole("button", { name: "Remove the override" }).click();
+    await page.getByRole("button", { name: "Confirm removal" }).click();
     await waitForText(page.locator("#timeline"), /Override removed under overrides by token/);
     await waitForText(getFact(page, "Usage"), "14 of 12");
     expect(await getRowStatus(page).textContent()).toMatch(REJECTED[0]);

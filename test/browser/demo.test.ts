@@ -242,7 +242,7 @@ describeInBrowser("the controls of the local cluster", () => {
     await waitForText(page.locator("#notice"), /^Reset the counter of ip=203\.0\.113\.77 under demo\./);
     await waitForText(getFact(page, "Usage"), "0 of 10");
     // URLs appear in logs, and a key may be a session or a token.
-    expect(urls).toContainEqual(expect.stringContaining("/v1/unblock"));
+    expect(urls).toContainEqual(expect.stringContaining("/v1/reset"));
     expect([...urls, page.url()].filter((url) => url.includes("203.0.113.77"))).toEqual([]);
     expect(problems).toEqual([]);
   });

@@ -57,7 +57,7 @@ describeInBrowser("a permanent entry", () => {
 
     // Both forms that set a temporary override
     const form = page.locator("#panel form");
-    const consent = form.getByLabel("permanent override of 50 under api");
+    const consent = form.getByLabel("override of 50 under api permanently");
     await page.getByRole("button", { name: "Reset counter" }).click();
     await form.getByLabel("Afterwards").selectOption({ index: 1 });
     await form.locator('[type="submit"]').click();

@@ -1,7 +1,7 @@
-/** Makes the metrics count a request once, however many middlewares decide it. */
+/** Makes the metrics count a request once, however many middlewares and calls decide it. */
 import type { Decision } from "../../shared/isolate/decision.ts";
 import { NEVER } from "../../shared/time.ts";
-import type { MiddlewarePass } from "./middleware/limiter-result.ts";
+import type { CountedDecision, MiddlewarePass } from "./middleware/limiter-result.ts";
 
 /** Ranks decisions as `getPartPriority` ranks the rules of one middleware. A shadow rule's rejection has a retry time. */
 function getPriority({ admitted, retryAt, how }: Decision): number {
@@ -11,25 +11,33 @@ function getPriority({ admitted, retryAt, how }: Decision): number {
   return how === "degraded" ? 2 : Number(how === "owner");
 }
 
-const isInMetrics = ({ decision, config, isRetracted }: MiddlewarePass): boolean =>
-  decision !== undefined &&
-  !decision.isUnreported &&
-  config.limiter?.plugins.retractDecision !== undefined &&
-  !isRetracted;
-
-/** Keeps the more important of this decision and the earlier one. In a tie the later, more specific middleware wins. */
-export function keepOneDecision(current: MiddlewarePass): void {
-  let result = current.previous;
-  while (result !== undefined && !isInMetrics(result.requestContext)) {
-    result = result.previous;
-  }
-  if (result === undefined || !isInMetrics(current)) {
-    return;
+function getOwnDecision(pass: MiddlewarePass): CountedDecision | undefined {
+  const { decision, config, isRetracted } = pass;
+  const retractDecision = config.limiter?.plugins.retractDecision;
+  if (decision === undefined || decision.isUnreported || retractDecision === undefined || isRetracted) {
+    return undefined;
   }
 
-  const earlier = result.requestContext;
-  const dropped =
-    getPriority(current.decision as Decision) < getPriority(earlier.decision as Decision) ? current : earlier;
-  dropped.isRetracted = true;
-  dropped.config.limiter?.plugins.retractDecision?.(dropped.decision as Decision);
+  const retract = (): void => {
+    pass.isRetracted = true;
+    retractDecision(decision);
+  };
+  return { decision, retract };
+}
+
+/** Searches a pass, the calls during it, and the passes before it. */
+export const findCountedDecision = (pass: MiddlewarePass | undefined): CountedDecision | undefined =>
+  pass && (pass.countedCall ?? getOwnDecision(pass) ?? findCountedDecision(pass.previous?.requestContext));
+
+/** In a tie the later, more specific decision wins. */
+export const replacesDecision = (later: Decision, earlier: CountedDecision): boolean =>
+  getPriority(later) >= getPriority(earlier.decision);
+
+/** Keeps the more important of this middleware's decision and the earlier one. */
+export function keepOneDecision(pass: MiddlewarePass): void {
+  const current = getOwnDecision(pass);
+  const earlier = current && findCountedDecision(pass.previous?.requestContext);
+  if (current !== undefined && earlier !== undefined) {
+    (replacesDecision(current.decision, earlier) ? earlier : current).retract();
+  }
 }

@@ -23,7 +23,7 @@ import {
  * have in common.
  */
 export interface BulkChange {
-  readonly what: "block" | "unban" | "unblock";
+  readonly what: "block" | "unban" | "reset" | "unblock";
   readonly rule: string;
   readonly keys: readonly string[];
   readonly common: CommonAttributes;

@@ -113,7 +113,7 @@ export const overrideSchema = v.strictObject({
 });
 
 export const bulkChangeSchema = v.strictObject({
-  what: v.picklist(["block", "unban", "unblock"]),
+  what: v.picklist(["block", "unban", "reset", "unblock"]),
   rule: clientFields.rule,
   who: clientFields.who,
   keys: v.pipe(

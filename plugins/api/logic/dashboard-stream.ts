@@ -55,6 +55,10 @@ export interface LiveRule extends RuleSettings {
   readonly usage?: true;
   /** True if a middleware counts the rule's requests by IP address. */
   readonly countsAddresses?: true;
+  /** True if a middleware reads the rule's keys from requests, so that no request has a key from code. */
+  readonly readsKeys?: true;
+  /** What a top-up can add: quota for the current period, or also credits. Absent if the rule has no periods. */
+  readonly topUp?: "quota" | "credits";
   /** True while the variable `ENFORCE` is false. */
   readonly enforceOff?: true;
 }

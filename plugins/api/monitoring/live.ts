@@ -15,6 +15,7 @@ import type { ResolvedConfig } from "../../../worker/engine/config/config.ts";
 import { hasPlugin } from "../../../worker/engine/hooks/plugin-list.ts";
 import { openHubSocket } from "../../../worker/engine/hub/socket.ts";
 import type { WaitUntilContext } from "../../../worker/engine/owners/wait-until.ts";
+import type { RuleHandle } from "../../../worker/engine/rule-handle.ts";
 import type { ClientSelector } from "../../../worker/remote/command-request.ts";
 import { summarizeRules } from "../../../worker/remote/rule-summaries.ts";
 import { GUESS_RULE_VERSION } from "../auth/guesses.ts";
@@ -26,6 +27,7 @@ import { LIVE_UPDATE_INTERVAL } from "../logic/dashboard-stream.ts";
 import type { BanHints } from "../logic/status-query.ts";
 import { fetchAccuracy } from "./accuracy.ts";
 import { ClientWatch } from "./client-watch.ts";
+import { describeForPage } from "./live-rules.ts";
 import { scrapeHub } from "./metrics.ts";
 
 /** The stream sends a heartbeat if it has sent nothing for this long. */
@@ -126,8 +128,7 @@ class LiveStream {
     const mayChange = token === "ADMIN_TOKEN";
     const rules = summarizeRules(api.rules.all).map((rule, index) => ({
       ...rule,
-      ...(api.rules.handles[index]?.countsAddresses && { countsAddresses: true as const }),
-      ...(api.rules.all[index]?.enforceOff && { enforceOff: true as const }),
+      ...describeForPage(api.rules.handles[index] as RuleHandle, api.rules),
     }));
     const { problems } = api;
     this.#send({

@@ -12,6 +12,7 @@ import { keepNewestChanges, type RuleChange } from "../../../shared/protocol/cha
 import type { ManualChangeView } from "../../../shared/protocol/manual-change.ts";
 import { epochMs } from "../../../shared/time.ts";
 import type { Counts, LimitedClients, LiveMessage, LiveRule } from "../../api/logic/dashboard-stream.ts";
+import { getEntryKind, isTopUp } from "../../metrics/logic/change-kinds.ts";
 import {
   hasEndedEarly,
   LIMITED_FOR,
@@ -295,9 +296,17 @@ export class GlobalView {
     return Array.from(this.#limited.values()).flatMap((limited) => limited.changes);
   }
 
-  /** Returns the recent and the active manual changes, in no particular order. */
-  listChanges(): ManualChangeView[] {
+  #listAllChanges(): ManualChangeView[] {
     return [...this.#listReportedChanges(), ...this.#ownChanges.map(({ change }) => change)];
+  }
+
+  /** Returns the recent and the active manual changes other than top-ups, in no particular order. */
+  listChanges(): ManualChangeView[] {
+    return this.#listAllChanges().filter((change) => !isTopUp(change));
+  }
+
+  listTopUps(): readonly ManualChangeView[] {
+    return this.#listAllChanges().filter(isTopUp);
   }
 
   /** Returns the active manual changes, newest first. */
@@ -306,8 +315,7 @@ export class GlobalView {
     const active = new Map<string, ActiveManualChange>();
     for (const change of changes.sort((a, b) => a.at - b.at)) {
       const { what, rule, hash, isOver, clients } = change;
-      const isLimit = what === "override";
-      const id = `${isLimit} ${rule} ${hash}`;
+      const id = `${getEntryKind(what)} ${rule} ${hash}`;
       const previous = active.get(id);
       active.delete(id);
       const until = getChangeEnd(change);

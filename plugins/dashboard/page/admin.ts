@@ -1,7 +1,6 @@
 /** The dashboard's calls to the HTTP API. */
 
 import { findAlgorithm } from "../../../shared/algorithms/table.ts";
-import { isForever } from "../../../shared/forever.ts";
 import type { CommandResult } from "../../../shared/protocol/command-result.ts";
 import type { AttributedRuleChange } from "../../../shared/protocol/manual-change.ts";
 import { LIMIT_MAX, LIMIT_TIMES_WINDOW_MAX } from "../../../shared/rules/bounds/limit-max.ts";
@@ -9,6 +8,7 @@ import { replaceUnlimited, reviveUnlimited } from "../../../shared/unlimited.ts"
 import type { BulkChangeResult, FoundClient, LiveRule } from "../../api/logic/dashboard-stream.ts";
 import type { BanHints, StatusRequest, StatusResult } from "../../api/logic/status-query.ts";
 import type { SelectedClient } from "./clients/selected-client.ts";
+import { rewordForPage } from "./worker-texts.ts";
 
 /** The base URL and the token of the API. */
 export interface ApiAccess {
@@ -57,8 +57,8 @@ export const hasReadableKey = (client: SelectedClient): boolean => !isByHash(cli
  */
 export const canQueryOwner = ({ key, hash }: SelectedClient): boolean => hash !== null || isReadable(key);
 
-/** `unban` lifts a ban alone. `unblock` also resets the counter, which is what the page calls it. */
-export type OperatorActionKind = "unban" | "unblock" | "block" | "override";
+/** The route of an action. */
+export type OperatorActionKind = "unban" | "reset" | "block" | "override";
 
 /** Returns a rule's highest possible limit. Version 0.10.0 has stored it for "No limit". */
 export const getMaxLimit = (rule: LiveRule | undefined): number =>
@@ -88,7 +88,7 @@ export interface OperatorAction {
 
 interface OperatorActionResponse {
   readonly accounts: readonly Partial<
-    Pick<CommandResult, "rule" | "key" | "everywhereBy" | "blockedUntil" | "override">
+    Pick<CommandResult, "rule" | "key" | "everywhereBy" | "blockedUntil" | "bannedUntil" | "override">
   >[];
   readonly warning?: string;
   readonly found?: boolean;
@@ -110,6 +110,8 @@ export interface ActionResult {
   readonly key?: string | undefined;
   /** Until when the client is rejected after the change. */
   readonly blockedUntil?: number | undefined;
+  /** Until when the client is banned after the change. */
+  readonly bannedUntil?: number | undefined;
   /** The limit of the client's override after the change. */
   readonly overrideLimit?: number | undefined;
 }
@@ -120,15 +122,23 @@ export async function executeAction(
   client: SelectedClient,
   { kind, ...action }: OperatorAction,
 ): Promise<ActionResult> {
-  const response = await postJson(access, kind, { ...toApiClient(client), ...action });
+  return toActionResult(await postJson(access, kind, { ...toApiClient(client), ...action }));
+}
+
+/** Returns what still rejects a client, in the form of an action's result. */
+export const inspectClient = async (access: ApiAccess, client: SelectedClient): Promise<ActionResult> =>
+  toActionResult(await postJson(access, "inspect", toApiClient(client)));
+
+function toActionResult(response: unknown): ActionResult {
   const { accounts, warning, found, keptLongerBan } = response as OperatorActionResponse;
   return {
     effectiveAt: Math.max(0, ...accounts.map(({ everywhereBy = 0 }) => everywhereBy)),
-    warning,
+    warning: warning && rewordForPage(warning),
     found,
     keptLongerBan,
     key: accounts[0]?.key,
     blockedUntil: Math.max(0, ...accounts.map(({ blockedUntil }) => blockedUntil ?? 0)) || undefined,
+    bannedUntil: Math.max(0, ...accounts.map(({ bannedUntil }) => bannedUntil ?? 0)) || undefined,
     overrideLimit: accounts[0]?.override?.limit,
   };
 }
@@ -155,14 +165,18 @@ export interface TopUp {
   readonly who?: string;
 }
 
-/** Returns the Worker's warning, if it has one. */
+/** Returns the Worker's warning, if it has one, and whether an earlier submission has already made the change. */
 export async function executeTopUp(
   access: ApiAccess,
   client: SelectedClient,
   topUp: TopUp,
-): Promise<string | undefined> {
+): Promise<{ readonly warning: string | undefined; readonly duplicate: boolean }> {
   const response = await postJson(access, "top-up", { ...toApiClient(client), ...topUp });
-  return (response as { readonly decision: { readonly warning?: string } }).decision.warning;
+  const { decision, duplicate } = response as {
+    readonly decision: { readonly warning?: string };
+    readonly duplicate: boolean;
+  };
+  return { warning: decision.warning && rewordForPage(decision.warning), duplicate };
 }
 
 /** Returns the warning about the banned networks and site-wide bans that reject a client with a readable key. */
@@ -174,18 +188,21 @@ export async function fetchBanWarning(
     return undefined;
   }
   const response = (await postJson(access, "inspect", toApiClient(client))) as OperatorActionResponse;
-  return response.bannedNetworks || response.siteBans ? response.warning : undefined;
+  return response.bannedNetworks || response.siteBans ? toActionResult(response).warning : undefined;
 }
 
-/** Returns the limit of the client's override, if that is permanent. */
-export async function fetchPermanentLimit(
+/** Returns the client's override, if that ends after a time. */
+export async function fetchLongerOverride(
   access: ApiAccess,
   client: SelectedClient,
-): Promise<number | undefined> {
+  until: number,
+): Promise<NonNullable<CommandResult["override"]> | undefined> {
   const { accounts } = (await postJson(access, "inspect", toApiClient(client))) as OperatorActionResponse;
   // Further accounts are those of other rules that reject the client.
-  return accounts.find(({ rule, override }) => rule === client.rule && isForever(override?.until ?? 0))
-    ?.override?.limit;
+  const account = accounts.find(
+    ({ rule, override }) => rule === client.rule && (override?.until ?? 0) > until,
+  );
+  return account?.override ?? undefined;
 }
 
 /** Changes several clients at once. */
@@ -208,7 +225,7 @@ export async function changeRule(
   rule: string,
   body: object,
 ): Promise<UnconfirmedRuleChange | undefined> {
-  const response = await fetch(
+  const response = await send(
     `${access.base}v1/rules/${encodeURIComponent(rule)}`,
     buildPostInit(access, body),
   );
@@ -245,7 +262,7 @@ export const fetchHistory = async <T>(
 /** Calls a `GET` route of the API. Rejects with the message of an error response. */
 export async function fetchRoute({ base, token }: ApiAccess, route: string): Promise<Response> {
   const headers = { authorization: `Bearer ${token}` };
-  const response = await fetch(`${base}v1/${route}`, { cache: "no-store", headers });
+  const response = await send(`${base}v1/${route}`, { headers });
   if (!response.ok) {
     await readJson(response);
   }
@@ -254,7 +271,17 @@ export async function fetchRoute({ base, token }: ApiAccess, route: string): Pro
 
 /** Fetches a URL and parses its JSON. Rejects with the message of an error response. */
 export async function fetchJson(url: string, init: RequestInit = {}): Promise<unknown> {
-  return readJson(await fetch(url, { cache: "no-store", ...init }));
+  return readJson(await send(url, init));
+}
+
+/** Returns a response whose body has arrived, so that reading it cannot fail with a message of the browser. */
+async function send(url: string, init: RequestInit): Promise<Response> {
+  try {
+    const response = await fetch(url, { cache: "no-store", ...init });
+    return new Response((await response.text()) || null, { status: response.status });
+  } catch {
+    throw new Error("the Worker did not respond");
+  }
 }
 
 async function readJson(response: Response): Promise<unknown> {
@@ -269,7 +296,7 @@ async function readJson(response: Response): Promise<unknown> {
 export function parseErrorDetail(text: string): string | undefined {
   try {
     const { detail } = JSON.parse(text) as { detail?: unknown };
-    return typeof detail === "string" ? detail : undefined;
+    return typeof detail === "string" ? rewordForPage(detail) : undefined;
   } catch {
     return undefined;
   }

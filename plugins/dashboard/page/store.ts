@@ -39,6 +39,9 @@ import {
 const RENDER_EVERY_MS = 400;
 const DEFAULT_RANGE: RangeName = "1h";
 
+/** The browser or the server refuses a header with such a character, so the Worker would seem to be unreachable. */
+const NOT_IN_HEADERS = /[^\t -~\x80-\xff]/;
+
 /** The result of the last action. */
 export interface Notice {
   readonly text: string;
@@ -67,7 +70,7 @@ export class Store {
   readonly cluster: Cluster | undefined;
   /** The number of announcements from the owners at each POP. */
   readonly announcements = new Map<string, number>();
-  /** The keys that searches have found, by their hashes. */
+  /** The keys that the operator has typed, by their hashes, or by the names of their site-wide bans. */
   readonly searchedKeys = new Map<string, string>();
   ui: UiState;
   /** The token is kept only here, in the page's memory. */
@@ -222,8 +225,8 @@ export class Store {
   }
 
   signIn(token: string): void {
-    this.access = { base: this.#base, token };
-    this.isTokenRefused = false;
+    this.isTokenRefused = NOT_IN_HEADERS.test(token);
+    this.access = this.isTokenRefused ? undefined : { base: this.#base, token };
     this.connect();
     this.renderNow();
   }

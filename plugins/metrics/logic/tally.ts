@@ -53,11 +53,15 @@ export class Tally {
   }
 
   /**
-   * Takes a decision back. If a snapshot already has it, the next decision of its kind is omitted instead, because
+   * Takes a decision back, or without one a request that no rule covers. If a snapshot already has it, the next decision of its kind is omitted instead, because
    * Prometheus treats a counter that shrinks as restarted.
    */
-  retractDecision(decision: Decision): void {
-    this.countDecision(decision, undefined, -1);
+  retractDecision(decision: Decision | undefined): void {
+    if (decision === undefined) {
+      this.#add(this.#scalarOffset + UNLIMITED, -1);
+    } else {
+      this.countDecision(decision, undefined, -1);
+    }
   }
 
   /** Counts a request that no rule covers. */

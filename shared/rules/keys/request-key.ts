@@ -63,6 +63,8 @@ export interface CountedRequest extends KeyAndCost {
   readonly namedRules?: readonly Rule[];
   /** True if an allow list exempts the whole request or call from site-wide bans. */
   readonly isAllowListed?: boolean;
+  /** For a call from the handler of a request: the request's pass through a middleware, which the metrics have counted. */
+  readonly pass?: object | undefined;
   /** See `Requester.isInKey`. */
   readonly hasAddressInKey?: boolean | undefined;
   readonly isPreflight: boolean;

@@ -142,8 +142,17 @@ describe("the CLI's override", () => {
     expect(await getStatusAfter(2 * HOUR)).toBe(200);
   });
 
+  it("needs --replace if a shorter override would replace a longer one", async () => {
+    await override(0, "30d");
+    expect(await override(5, "1m")).toMatchObject({
+      code: 1,
+      stderr: expect.stringMatching(/an override of 0 until .* repeat the command with --replace/),
+    });
+    expect(await getStatusAfter(2 * HOUR)).toBe(429);
+  });
+
   it("does not ask in any other case", async () => {
-    for (const duration of ["1d", "1h", "forever", "forever"]) {
+    for (const duration of ["1h", "1h", "1d", "forever", "forever"]) {
       expect((await override(0, duration)).code).toBe(0);
     }
   });

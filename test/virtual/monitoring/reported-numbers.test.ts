@@ -96,6 +96,48 @@ it.each(["one limiter", "two limiters"])(
   },
 );
 
+it.each([
+  ["no rule", "/other", 1],
+  ["a rule", "/*", 1],
+  ["a rule, and each has its own isolate", "/*", 7],
+] as const)(
+  "the metrics count a request once if its handler calls the limiter, and it matches %s",
+  async (_, path, count) => {
+    const site = await deploy({
+      env: { ADMIN_TOKEN },
+      worker: ({ createLimiter, load }) => {
+        const quota = { match: false, limit: 5, window: "month", exact: true } as const;
+        const rules = {
+          site: { match: { path }, limit: 1_000, window: "1h" },
+          quota,
+          tokens: { ...quota, limit: 50 },
+        } as const;
+        const limiter = createLimiter({ rules, plugins: [load("metrics").metrics, load("api").api] });
+        return limiter.protect(async (request: Request) => {
+          const { success } = await limiter.limit("quota", "acme", { request });
+          await limiter.limit("tokens", "acme", { request });
+          return new Response(null, { status: success ? 200 : 429 });
+        });
+      },
+    });
+    const isolates = Array.from({ length: count }, () => site.startIsolate());
+    for (let sent = 0; sent < 7; sent += 1) {
+      await isolates[sent % count]?.fetch("/");
+    }
+    await site.advance(MINUTE);
+
+    const metrics: string = (await callApi(site.startIsolate(), "/metrics")).body;
+    const sum = (pattern: string): number =>
+      Array.from(metrics.matchAll(new RegExp(`^onecount_${pattern}\\S* (\\d+)`, "gm"))).reduce(
+        (total, [, value]) => total + Number(value),
+        0,
+      );
+    expect([sum("(?:decisions|unlimited)_total"), sum('decisions.*"quota".*admitted="false"')]).toEqual([
+      7, 2,
+    ]);
+  },
+);
+
 it.each(["an unknown", "a banned"])("erasing %s client does not list it under a limit of 0", async (kind) => {
   const site = await deploy({
     rules: { credits: { match: false, limit: 0, window: "month" } },

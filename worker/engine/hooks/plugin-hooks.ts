@@ -110,8 +110,8 @@ export interface IsolateHooks extends Partial<IsolateEvents> {
   readonly usage?: UsageRecorder;
   readonly audit?: AuditRecorder;
   readonly clientNames?: ClientNames;
-  /** Removes an allowed decision from the metrics. It must not throw. */
-  readonly retractDecision?: (decision: Decision) => void;
+  /** Removes a decision from the metrics, or without one an unmatched request. It must not throw. */
+  readonly retractDecision?: (decision?: Decision) => void;
 }
 
 /** The internal shape of a `BuiltInPlugin`. */

@@ -11,8 +11,8 @@ import { flushDue, type PipelineDeps, type RequestToDecide } from "./request.ts"
 
 const notifyUnmatched = (hooks: IsolateHooks): void => hooks.onUnmatched?.();
 
-export function reportUnmatched(deps: PipelineDeps, { question }: RequestToDecide): undefined {
-  if (!question?.isReadOnly) {
+export function reportUnmatched(deps: PipelineDeps, { question, parsedRequest }: RequestToDecide): undefined {
+  if (!question?.isReadOnly && parsedRequest.pass === undefined) {
     deps.plugins.emit(notifyUnmatched);
   }
 }

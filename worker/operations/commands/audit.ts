@@ -20,6 +20,8 @@ export interface ManualChange {
   readonly limit?: number | "unlimited" | null;
   /** The number of a top-up, a set count or a refund. */
   readonly amount?: number;
+  /** Set if a top-up adds credits, or takes them back with a negative `amount`. */
+  readonly carryOver?: true | undefined;
   /** For a bulk change: how many clients it reached. `key` then describes what they have in common. */
   readonly clients?: number;
   /** Only in the dashboard's history: see `ManualChangeView`. */
@@ -37,8 +39,6 @@ export interface AuditEntry extends Omit<ManualChange, "key" | "rule"> {
   /** For a bulk change: how many clients keep a longer ban. `clients` does not include them. */
   readonly keptLongerBans?: number;
   readonly plan?: string | undefined;
-  /** Set if a top-up adds credits, or takes them back with a negative `amount`. */
-  readonly carryOver?: true | undefined;
   readonly expiresAt?: number | undefined;
   readonly chargedAt?: number | undefined;
 }

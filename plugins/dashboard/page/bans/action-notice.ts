@@ -10,7 +10,7 @@ const CLOCK_SLACK_MS = 1_000;
 export const DONE_TEXTS = {
   block: "Banned",
   unban: "Lifted the ban of",
-  unblock: "Reset the counter of",
+  reset: "Reset the counter of",
 } as const;
 
 export const REPLACE_LABEL = "Replace a longer ban";
@@ -41,15 +41,19 @@ function describeAction(
 }
 
 /** A warning already names any ban that still applies. */
-function describeRemainder({ kind }: OperatorAction, result: RuleResult, now: number): string | undefined {
-  const { warning, blockedUntil = 0, overrideLimit } = result;
+export function describeRemainder(
+  kind: OperatorAction["kind"] | "top-up",
+  result: ActionResult,
+  now: number,
+): string | undefined {
+  const { warning, blockedUntil = 0, bannedUntil = 0, overrideLimit } = result;
   if (warning !== undefined || kind === "block") {
     return warning;
   }
   if (blockedUntil > now) {
-    return `the client is still rejected ${formatUntil(blockedUntil, now)}`;
+    return `the client is still ${bannedUntil >= blockedUntil ? "banned" : "rejected"} ${formatUntil(blockedUntil, now)}`;
   }
-  return kind !== "override" && overrideLimit === 0
+  return kind !== "override" && kind !== "top-up" && overrideLimit === 0
     ? "the client's override still rejects every request"
     : undefined;
 }
@@ -62,7 +66,7 @@ export function buildNotice(
 ): { readonly text: string; readonly isError: boolean } {
   const rulesByWarning = new Map<string, string[]>();
   for (const result of results) {
-    const warning = describeRemainder(action, result, now);
+    const warning = describeRemainder(action.kind, result, now);
     if (warning !== undefined) {
       rulesByWarning.set(warning, [...(rulesByWarning.get(warning) ?? []), result.rule]);
     }

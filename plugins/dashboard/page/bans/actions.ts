@@ -1,7 +1,7 @@
 /** Executes an operator's actions, and shows their effect without waiting for the hubs to report it. */
-import { formatKey } from "../../../../shared/keys/display.ts";
 import { BULK_CHANGE_MAX, type CommonAttributes } from "../../../../shared/protocol/bulk-change.ts";
-import { isOneClient } from "../../../../shared/rules/lists/site-bans.ts";
+import { looksLikeIpAddress } from "../../../../shared/request/key-text.ts";
+import { isOneClient, WHOLE_SITE } from "../../../../shared/rules/lists/site-bans.ts";
 import {
   type ActionDuration,
   type ActionResult,
@@ -9,17 +9,25 @@ import {
   executeAction,
   executeTopUp,
   fetchBanWarning,
+  inspectClient,
   type OperatorAction,
   type TopUp,
 } from "../admin.ts";
 import { listNetworkBanned } from "../clients/denial-history.ts";
 import type { SelectedClient } from "../clients/selected-client.ts";
 import { formatCount, getErrorMessage, pluralize } from "../format.ts";
+import { formatClientKey } from "../key-names.ts";
 import type { Store } from "../store.ts";
-import { buildNotice, DONE_TEXTS, REPLACE_ADVICE } from "./action-notice.ts";
+import { buildNotice, DONE_TEXTS, describeRemainder, REPLACE_ADVICE } from "./action-notice.ts";
 import { AnnouncedBans } from "./announced-bans.ts";
 
-const getAuthor = ({ operator }: Store): { readonly who?: string } =>
+/** The part of the store that actions use. */
+export type ActionStore = Pick<
+  Store,
+  "state" | "now" | "operator" | "searchedKeys" | "requireAccess" | "update"
+>;
+
+const getAuthor = ({ operator }: ActionStore): { readonly who?: string } =>
   operator.trim() === "" ? {} : { who: operator.trim() };
 
 /** Converts the fields of a call to those of a manual change. */
@@ -29,7 +37,7 @@ const toChangeFields = <T extends { readonly seconds?: ActionDuration }>({ secon
 });
 
 async function executeOne(
-  store: Store,
+  store: ActionStore,
   client: SelectedClient,
   action: OperatorAction,
 ): Promise<ActionResult> {
@@ -39,7 +47,11 @@ async function executeOne(
   store.state.ownCommands += 1;
   const { rule, key, hash } = client;
   store.state.changes.addManualChange(hash ?? undefined, store.now);
-  const foundNothing = result.found === false && what !== "unblock";
+  if (rule === WHOLE_SITE && result.key?.startsWith("hash=") && looksLikeIpAddress(key)) {
+    store.searchedKeys.set(result.key, `ip=${key}`);
+  }
+
+  const foundNothing = result.found === false && what !== "reset";
   if (hash !== null && !result.keptLongerBan && !foundNothing) {
     store.state.everywhere.addOwnChange(
       { ...toChangeFields(fields), what, rule, key, hash, at: store.now, by: "you" },
@@ -51,7 +63,7 @@ async function executeOne(
 
 /** Names a remaining ban that the stream has reported. The Worker cannot find every ban from a hash. */
 function describeKnownBan(
-  { state, now }: Store,
+  { state, now }: ActionStore,
   client: SelectedClient,
   isSiteLift: boolean,
 ): string | undefined {
@@ -76,7 +88,7 @@ function describeKnownBan(
  * @param shownAs the client that a site-wide change is for
  */
 export async function changeClient(
-  store: Store,
+  store: ActionStore,
   [client, ...others]: readonly [SelectedClient, ...SelectedClient[]],
   actions: readonly [...OperatorAction[], OperatorAction],
   shownAs?: SelectedClient,
@@ -106,7 +118,9 @@ export async function changeClient(
     }),
   );
   const failures = results.flatMap((result, index) =>
-    result.status === "rejected" ? `${clients[index]?.rule}: ${getErrorMessage(result.reason)}` : [],
+    result.status === "rejected"
+      ? `${others.length > 0 ? `Under ${clients[index]?.rule}, ` : ""}${getErrorMessage(result.reason)}`
+      : [],
   );
   const succeeded = results.length - failures.length;
   if (failures.length > 0) {
@@ -116,25 +130,41 @@ export async function changeClient(
   }
   const changes = results.flatMap((result) => (result.status === "fulfilled" ? result.value : []));
   const shown = changes[0]?.key;
-  const name = formatKey(shownAs?.key ?? (shown === `ip=${client.key}` ? shown : client.key));
+  const name = formatClientKey(shownAs?.key ?? (shown === `ip=${client.key}` ? shown : client.key));
   store.update({ notice: buildNotice(lastAction, name, changes, store.now) });
 }
 
 /** Rejects with a message for the operator. */
-export async function topUpClient(store: Store, client: SelectedClient, topUp: TopUp): Promise<void> {
-  const warning = await executeTopUp(store.requireAccess(), client, { ...topUp, ...getAuthor(store) });
-  store.state.changes.addManualChange(client.hash ?? undefined, store.now);
+export async function topUpClient(store: ActionStore, client: SelectedClient, topUp: TopUp): Promise<void> {
+  const { amount, carryOver } = topUp;
+  const { rule, key, hash } = client;
+  const sentAt = store.now;
+  const result = await executeTopUp(store.requireAccess(), client, { ...topUp, ...getAuthor(store) });
+  store.state.changes.addManualChange(hash ?? undefined, store.now);
+  if (hash !== null && !result.duplicate && result.warning === undefined) {
+    const change = { what: "top-up", amount, carryOver: carryOver || undefined, ...getAuthor(store) };
+    store.state.everywhere.addOwnChange({ ...change, rule, key, hash, at: store.now, by: "you" }, sentAt);
+  }
 
-  const added = `Added ${formatCount(topUp.amount)} to the ${topUp.carryOver ? "credits" : "quota"} of ${formatKey(client.key)} under ${client.rule}.`;
+  // The top-up has taken effect, so a failed inspection must not fail it.
+  const remainder = await inspectClient(store.requireAccess(), client).then(
+    (status) => describeRemainder("top-up", status, store.now) ?? describeKnownBan(store, client, false),
+    () => "the client's status could not be read",
+  );
+  const warning = result.warning ?? remainder;
+
+  const target = `the ${carryOver ? "credits" : "quota"} of ${formatClientKey(key)} under ${rule}`;
+  const done =
+    amount < 0
+      ? `Took back ${formatCount(-amount)} from ${target}.`
+      : `Added ${formatCount(amount)} to ${target}.`;
   store.update({
-    notice: { text: warning ? `${added} Warning: ${warning}.` : added, isError: warning !== undefined },
+    notice: { text: warning ? `${done} Warning: ${warning}.` : done, isError: warning !== undefined },
   });
-  // The history has no top-ups, so the stream would take this one for an ordinary change, which may have to wait.
-  store.connect();
 }
 
 export interface GroupAction {
-  readonly what: "block" | "unban" | "unblock";
+  readonly what: "block" | "unban" | "reset";
   readonly rule: string;
   readonly common: CommonAttributes;
   readonly seconds?: ActionDuration;
@@ -144,7 +174,7 @@ export interface GroupAction {
 
 /** Changes clients in batches. Stops at the first error, because it would affect all further batches. */
 export async function changeGroup(
-  store: Store,
+  store: ActionStore,
   action: GroupAction,
   hashes: readonly string[],
   onProgress: (done: number) => void,

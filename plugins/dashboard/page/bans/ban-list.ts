@@ -28,6 +28,8 @@ export interface BanRow {
     | { readonly common: CommonAttributes; readonly hashes: readonly string[] };
   /** For a site-wide ban of a hash: the client as it is shown under Clients. */
   readonly shownAs?: SelectedClient | undefined;
+  /** The key that the operator has typed for an entry that is stored as a hash. */
+  readonly typedKey?: string | undefined;
   /** Only for an override. */
   readonly limit: number | undefined;
   readonly until: number;
@@ -59,7 +61,12 @@ export const createListSource = (
   name: ListName,
   rule: string | undefined,
 ): ViewSource<LoadedList> => ({
-  load: () => fetchList(get, name, rule),
+  async load() {
+    // Site-wide bans apply under every rule.
+    const rules = name === "blocks" && rule !== undefined ? [WHOLE_SITE, rule] : [rule];
+    const lists = await Promise.all(rules.map((each) => fetchList(get, name, each)));
+    return { rows: lists.flatMap(({ rows }) => rows), isComplete: lists.every((list) => list.isComplete) };
+  },
   countRows: ({ rows }) => ROWS_PER_ENTRY * rows.length,
   getVersion: () => getListVersion(state),
 });
@@ -144,6 +151,20 @@ export function buildBanRows(
     return hashes.length === 0 ? [] : [{ ...fromChange(change), target: { common, hashes }, reason }];
   });
   return [...groups, ...rows.values()].sort((a, b) => (b.at ?? 0) - (a.at ?? 0));
+}
+
+/**
+ * Names the site-wide ban of a hashed IP address by that address, if the operator has typed it. A client keeps the name that it
+ * has under Clients, unless the filter has found it by its key.
+ */
+export function addTypedKey(row: BanRow, typedKeys: ReadonlyMap<string, string>, isFound: boolean): BanRow {
+  if (!("client" in row.target)) {
+    return row;
+  }
+  const { key, hash } = row.target.client;
+  const isClient = row.shownAs !== undefined || key === hash;
+  const isNamed = isClient ? isFound : key.startsWith("hash=");
+  return isNamed ? { ...row, typedKey: typedKeys.get(key) } : row;
 }
 
 /** A client that was changed by its hash has no readable key in the list, but its rejections may have one. */

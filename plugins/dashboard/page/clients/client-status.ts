@@ -4,7 +4,7 @@ import { isForever } from "../../../../shared/forever.ts";
 import { isUnlimited } from "../admin.ts";
 import { formatCount, formatTimeLeft } from "../format.ts";
 import type { Model } from "../model.ts";
-import { formatAuthor, formatCurrentWindow, formatTimeOfDay, formatTimes } from "../phrases.ts";
+import { formatAuthor, formatCurrentWindow, formatTimeOfDay, formatTimes, formatUntil } from "../phrases.ts";
 import type { ClientView } from "./client-views.ts";
 import type { SelectedClient } from "./selected-client.ts";
 
@@ -27,6 +27,15 @@ function formatUsage({ rules }: Model, client: SelectedClient, { used, limit }: 
   return isUnlimited(limit, rule)
     ? `, ${formatCount(used)} used ${formatCurrentWindow(rule)}, with no limit`
     : `, ${formatCount(used)} of ${formatCount(limit)} ${formatCurrentWindow(rule)}`;
+}
+
+/** `banned under api permanently, and on the whole site until 23:52`. */
+function describeSeveralBans({ now }: Model, { rule }: SelectedClient, { bans }: ClientView): string {
+  const parts = bans.map(({ scope, key, until }) => {
+    const places = { client: `under ${rule}`, network: `with its network ${key}`, site: "on the whole site" };
+    return `${places[scope]} ${formatUntil(until, now)}`;
+  });
+  return `banned ${[...new Set(parts)].join(", and ")}`;
 }
 
 function describeBan(model: Model, client: SelectedClient, view: ClientView): string {
@@ -65,7 +74,9 @@ export function describeClientStatus(model: Model, client: SelectedClient): stri
 
   switch (view.state) {
     case "banned":
-      return describeBan(model, client, view) + nextTry;
+      return view.bans.length > 1
+        ? describeSeveralBans(model, client, view)
+        : describeBan(model, client, view) + nextTry;
     case "over":
       return describeRejections(model, client) + nextTry;
     case "at-limit":

@@ -4,6 +4,7 @@ import type { ManualChangeView } from "../../../../shared/protocol/manual-change
 import { isNetworkHash } from "../../../../shared/protocol/network-bans.ts";
 import { WHOLE_SITE } from "../../../../shared/rules/lists/site-bans.ts";
 import type { LimitedClients, LiveRule } from "../../../api/logic/dashboard-stream.ts";
+import { getEntryKind } from "../../../metrics/logic/change-kinds.ts";
 import type { DenialPeriodView, HistoryView } from "../../../metrics/logic/messages.ts";
 import { listSiteKeys } from "../../../metrics/logic/period-bans.ts";
 import { getChangeEnd } from "../../logic/global-view.ts";
@@ -335,38 +336,36 @@ export function listLimitedNow(state: State, now: number): readonly LimitedRow[]
     const until = state.claims.get(getClaimId({ rule: version, hash }))?.blockedUntil ?? 0;
     return until > now ? until : 0;
   };
-  const asActiveBan = (change: ManualChangeView | undefined): ManualChangeView | undefined =>
-    change?.what === "block" && getChangeEnd(change) > now ? change : undefined;
+  const findActiveBan = (rule: string, hash: string | null): ManualChangeView | undefined => {
+    const change = changes.find(
+      (one) => one.rule === rule && one.hash === hash && getEntryKind(one.what) === "ban",
+    );
+    return change?.what === "block" && getChangeEnd(change) > now ? change : undefined;
+  };
   const blocked = Array.from(state.claims.values()).filter(({ blockedUntil }) => (blockedUntil ?? 0) > now);
   const hashes = [...blocked, ...changes].map(({ hash }) => hash);
   const candidates = new Set([...findDeniedHashes(state, now - RECENT_MS, Infinity), ...hashes]);
   const rows = listDenialPeriods(state, candidates).flatMap((period): LimitedRow[] => {
     const { rule, hash, last } = period;
     const change = findLastChange(rule, hash);
+    const ban = findActiveBan(rule, hash);
     const until = getBlockedUntil(rule, hash ?? "");
     // No change of the client itself ends the ban of its network.
     const hasEnded = period.networkBan
-      ? !hasNetworkBan(period, changes, now) && until === 0 && asActiveBan(change) === undefined
-      : hasUnblocked(change, last, until);
+      ? !hasNetworkBan(period, changes, now) && until === 0 && ban === undefined
+      : ban === undefined && hasUnblocked(change, last, until);
     const relief = state.everywhere.findRelief(hash, last, now);
-    const isBanned = period.networkBan !== undefined || asActiveBan(change) !== undefined;
+    const isBanned = period.networkBan !== undefined || ban !== undefined;
     // The announcement of a block is outdated under a relaxed rule. Otherwise it is newer than the relief.
     const hasQuota = !isBanned && (relief === "rule" || (relief === "quota" && until === 0));
     if (hasEnded || hasQuota) {
       return [];
     }
-    if (
-      last + RECENT_MS <= now &&
-      until === 0 &&
-      !period.networkBan?.isSiteWide &&
-      asActiveBan(change) === undefined
-    ) {
+    if (last + RECENT_MS <= now && until === 0 && !period.networkBan?.isSiteWide && ban === undefined) {
       return [];
     }
     // The id must not change when the start of the period moves back.
-    return [
-      { ...period, id: `${rule} ${hash}`, quota: getQuota(period), until, blocked: asActiveBan(change) },
-    ];
+    return [{ ...period, id: `${rule} ${hash}`, quota: getQuota(period), until, blocked: ban }];
   });
   // Keep only the newest period for each client and rule.
   const known = new Set<string>();
@@ -379,7 +378,7 @@ export function listLimitedNow(state: State, now: number): readonly LimitedRow[]
     if (rule === WHOLE_SITE && rows.some(({ siteKeys }) => siteKeys?.includes(key))) {
       continue;
     }
-    if (known.has(`${rule} ${hash}`) || asActiveBan(findLastChange(rule, hash)) !== change) {
+    if (known.has(`${rule} ${hash}`) || findActiveBan(rule, hash) !== change) {
       continue;
     }
     known.add(`${rule} ${hash}`);

@@ -7,7 +7,7 @@ import type { TimelineEvent } from "../../../metrics/logic/messages.ts";
 import { isUnlimited } from "../admin.ts";
 import { describeRules } from "../bans/action-notice.ts";
 import { isSiteKeyOf } from "../bans/site-ban.ts";
-import { formatApproxDuration, formatCount, formatTimeLeft } from "../format.ts";
+import { formatApproxDuration, formatCount, formatTimeLeft, pluralize } from "../format.ts";
 import { formatAuthor, formatList, formatTimeOfDay, formatTimes } from "../phrases.ts";
 import type { State } from "../stream/state.ts";
 import { listDenialPeriods, listManualChanges } from "./denial-history.ts";
@@ -44,7 +44,7 @@ export function buildTimeline(state: State, client: SelectedClient, now: number)
       text: `Rejected by ${rule} ${formatTimes(denied)} at ${where}`,
     };
   });
-  const changes = listManualChanges(state)
+  const changes = [...listManualChanges(state), ...state.everywhere.listTopUps()]
     .filter(
       ({ hash, rule, key, others = [] }) =>
         hashes.has(hash) ||
@@ -64,7 +64,7 @@ export function buildTimeline(state: State, client: SelectedClient, now: number)
 }
 
 function describeChange(
-  { what, who, by, rule, seconds, forever, limit }: ManualChangeView,
+  { what, who, by, rule, seconds, forever, limit, amount = 0, carryOver }: ManualChangeView,
   hasNoLimit: boolean,
 ): string {
   const author = who === undefined ? formatAuthor({ by }) : `${formatKey(who)} (${formatAuthor({ by })})`;
@@ -74,9 +74,11 @@ function describeChange(
       ? ""
       : ` for ${formatApproxDuration(1_000 * seconds)}`;
   const override = hasNoLimit ? "Exempted from the limit" : `Limit set to ${formatCount(limit ?? 0)}`;
+  const credits = `${pluralize(Math.abs(amount), "credit")} ${amount < 0 ? "taken back" : "added"}`;
   const descriptions: Readonly<Record<string, string>> = {
     unban: "Ban lifted",
-    unblock: "Counter reset",
+    unblock: "Ban lifted and counter reset",
+    "top-up": carryOver ? credits : `Topped up by ${formatCount(amount)}`,
     reset: "Counter reset",
     block: `Banned${duration}`,
     override: limit == null ? "Override removed" : `${override}${duration}`,

@@ -10,7 +10,7 @@ export function describeHubErrors({ silent }: Pick<State, "silent">): readonly s
     const regions = Array.from(silent.keys()).filter((region) => silent.get(region) === error);
     const message = `No data from ${formatList(regions)}. Cloudflare reports: "${error}"`;
     return isFreePlanExhausted(error)
-      ? `${message} Until midnight UTC the Durable Objects are unavailable, and each rule's on_failure decides.`
+      ? `${message} Until midnight UTC the Durable Objects are unavailable, and each rule falls back to its setting for outages.`
       : message;
   });
 }

@@ -3,29 +3,38 @@
 import type { VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { isForever } from "../../../../shared/forever.ts";
-import { formatKey } from "../../../../shared/keys/display.ts";
 import type { ListName } from "../../../../shared/protocol/list-entries.ts";
 import { isNetworkHash } from "../../../../shared/protocol/network-bans.ts";
 import { escapeUnsafe } from "../../../../shared/quote.ts";
 import { isOneClient, WHOLE_SITE } from "../../../../shared/rules/lists/site-bans.ts";
-import { fetchRoute, isUnlimited } from "../admin.ts";
+import { fetchRoute, findClient, isUnlimited } from "../admin.ts";
 import { describeRules } from "../bans/action-notice.ts";
 import { changeClient, changeGroup } from "../bans/actions.ts";
 import {
   addReadableKeys,
+  addTypedKey,
   type BanRow,
   buildBanRows,
   createListSource,
   type LoadedList,
 } from "../bans/ban-list.ts";
-import { formatCount, getErrorMessage, pluralize } from "../format.ts";
-import { formatAuthor, formatCommonAttributes, formatQuota, formatTimeOfDay } from "../phrases.ts";
+import { formatCount, pluralize } from "../format.ts";
+import { formatClientKey } from "../key-names.ts";
+import {
+  formatAuthor,
+  formatCommonAttributes,
+  formatQuota,
+  formatTimeOfDay,
+  formatUntil,
+} from "../phrases.ts";
 import type { ViewLoader } from "../view-loader.ts";
 import { StatusPill } from "./clients.tsx";
 import { Card, type Column, Empty, Key, Pill, sortRows, Table, useSorting } from "./common.tsx";
 import { type Dashboard, useDashboard } from "./context.ts";
 import { DataAge, useViewLoader } from "./data-age.tsx";
+import { type Lookup, useKeyLookup } from "./key-lookup.ts";
 import { NetworkForm } from "./network-form.tsx";
+import { RemoveButton } from "./remove-button.tsx";
 
 const ROWS_MAX = 100;
 
@@ -66,9 +75,9 @@ export const BansView = (): VNode => {
   );
 };
 
-const describeTarget = ({ target, shownAs }: BanRow): string =>
+const describeTarget = ({ target, shownAs, typedKey }: BanRow): string =>
   "client" in target
-    ? formatKey((shownAs ?? target.client).key)
+    ? formatClientKey(typedKey ?? (shownAs ?? target.client).key)
     : pluralize(target.hashes.length, "similar client");
 
 /** Loads a list. The operator's own commands show at once, whatever the loader's budget. */
@@ -87,6 +96,22 @@ function useList(name: ListName): ViewLoader<LoadedList> {
     }
   });
   return loader;
+}
+
+/** Finds the hashes of a key under all rules, and remembers the key for their rows. */
+function useEntryLookup(text: string): Lookup {
+  const { store } = useDashboard();
+  return useKeyLookup(text, "", async () => {
+    const found = await findClient(store.requireAccess(), text);
+    for (const { rule, key, hash, accounts } of found.filter((client) => client.hash !== text)) {
+      const siteKey = rule === WHOLE_SITE ? accounts[0]?.key : undefined;
+      store.searchedKeys.set(
+        siteKey ?? hash,
+        siteKey && !key.startsWith("ip=") && siteKey !== key ? `ip=${key}` : key,
+      );
+    }
+    return found.map(({ hash }) => hash);
+  });
 }
 
 function buildColumns(
@@ -131,7 +156,7 @@ function buildColumns(
       render: ({ until }) => (isForever(until) ? "Never" : formatTimeOfDay(until, model.now)),
     },
     ...(store.state.mayChange
-      ? [{ name: "Action", class: "number", render: (row: BanRow) => <RemoveButton row={row} name={name} /> }]
+      ? [{ name: "Action", class: "number", render: (row: BanRow) => <RemoveEntry row={row} name={name} /> }]
       : []),
   ];
 }
@@ -150,17 +175,24 @@ function ListCard({ name }: { readonly name: ListName }): VNode {
   const list = error === undefined ? loader.data : undefined;
 
   const changes = model.activeChanges.filter(
-    (change) => change.what === what && (ui.ruleFilter ?? change.rule) === change.rule,
+    (change) => change.what === what && [WHOLE_SITE, ui.ruleFilter ?? change.rule].includes(change.rule),
   );
   const isLoading = list === undefined && error === undefined;
   const all = isLoading ? undefined : buildBanRows(state, list?.rows, changes, model.now);
   const needle = filter.trim().toLowerCase();
-  const rows = addReadableKeys(state, all ?? []).filter((row) =>
-    [describeTarget(row), row.reason].some((text) => text?.toLowerCase().includes(needle)),
-  );
+  const lookup = useEntryLookup(filter.trim());
+  const isFound = ({ target }: BanRow): boolean =>
+    ("client" in target ? [target.client.hash] : target.hashes).some((hash) =>
+      lookup.hashes.includes(hash ?? ""),
+    );
+  const hasText = (row: BanRow): boolean =>
+    [describeTarget(row), row.reason].some((text) => text?.toLowerCase().includes(needle));
+  const rows = addReadableKeys(state, all ?? [])
+    .map((row) => addTypedKey(row, store.searchedKeys, isFound(row)))
+    .filter((row) => hasText(row) || isFound(row));
 
   const columns = buildColumns(dashboard, name, list);
-  const hasFilterField = filter !== "" || (all?.length ?? 0) > 10;
+  const hasFilterField = filter !== "" || (all?.length ?? 0) > 0;
 
   return (
     <Card
@@ -181,7 +213,7 @@ function ListCard({ name }: { readonly name: ListName }): VNode {
       {isAdding && <NewBan onClose={() => setAdding(false)} />}
       {error && <LoadError error={error} />}
       {rows.length === 0 ? (
-        <EmptyList name={name} total={all?.length} error={error} />
+        <EmptyList name={name} total={all?.length} error={error} lookup={lookup} />
       ) : (
         <Table
           id={id}
@@ -196,7 +228,7 @@ function ListCard({ name }: { readonly name: ListName }): VNode {
       {(rows.length > ROWS_MAX || list?.isComplete === false) && (
         <p class="footnote">
           Showing {Math.min(ROWS_MAX, rows.length)} of {list?.isComplete === false && "more than "}
-          {pluralize(rows.length, noun)}. Filter the list, or get all of it from <code>GET /v1/{name}</code>.
+          {pluralize(rows.length, noun)}. Filter the list to find the others.
         </p>
       )}
     </Card>
@@ -242,17 +274,26 @@ interface EmptyListProps {
   /** The number of entries before the filter is applied, or `undefined` while the list is loading. */
   readonly total: number | undefined;
   readonly error: string | undefined;
+  readonly lookup: Lookup;
 }
 
-function EmptyList({ name, total, error }: EmptyListProps): VNode {
+function EmptyList({ name, total, error, lookup }: EmptyListProps): VNode {
   const { state } = useDashboard().store;
   const { noun, howTo } = TEXTS[name];
 
   if (total === undefined) {
     return <Empty title={`Loading ${noun}s…`} />;
   }
+  if (total > 0 && lookup.isLoading) {
+    return <Empty title="Searching…" />;
+  }
+  if (total > 0 && lookup.error !== undefined) {
+    return <Empty title="The search failed">{lookup.error}</Empty>;
+  }
   if (total > 0) {
-    return <Empty title={`No ${noun} matches`}>Clear the filter to see all entries.</Empty>;
+    return (
+      <Empty title={`No ${noun} matches`}>Enter the whole key, or clear the filter to see all entries.</Empty>
+    );
   }
   return (
     <Empty title={`No ${error ? "recent " : ""}${noun}s`}>
@@ -282,7 +323,7 @@ function Target({ row }: { readonly row: BanRow }): VNode {
   if ("client" in target && isNetworkHash(target.client.hash ?? "")) {
     return (
       <span class="name-cell">
-        <Key text={target.client.key} />
+        <Key text={row.typedKey ?? target.client.key} />
         <Pill tone="neutral">
           {row.rule === WHOLE_SITE && isOneClient(target.client.key) ? "Address" : "Network"}
         </Pill>
@@ -294,7 +335,7 @@ function Target({ row }: { readonly row: BanRow }): VNode {
     return (
       <span class="name-cell">
         <button type="button" class="row-button" onClick={() => store.openClient(target.client)}>
-          <Key text={target.client.key} />
+          <Key text={row.typedKey ?? target.client.key} />
         </button>
       </span>
     );
@@ -309,11 +350,9 @@ function Target({ row }: { readonly row: BanRow }): VNode {
   );
 }
 
-/** Asks for a second click, because a removed entry cannot be restored. */
-function RemoveButton({ row, name }: { readonly row: BanRow; readonly name: ListName }): VNode {
-  const { store } = useDashboard();
-  const [step, setStep] = useState<"Remove" | "Confirm" | "Removing…">("Remove");
-  const { rule, target } = row;
+function RemoveEntry({ row, name }: { readonly row: BanRow; readonly name: ListName }): VNode {
+  const { store, model } = useDashboard();
+  const { rule, target, until, reason } = row;
 
   const remove = (): Promise<void> =>
     "client" in target
@@ -325,29 +364,7 @@ function RemoveButton({ row, name }: { readonly row: BanRow; readonly name: List
         )
       : changeGroup(store, { what: "unban", rule, common: target.common }, target.hashes, () => undefined);
 
-  const onClick = (): void => {
-    if (step === "Removing…") {
-      return;
-    }
-    setStep(step === "Remove" ? "Confirm" : "Removing…");
-    if (step === "Confirm") {
-      void remove()
-        .catch((error: unknown) =>
-          store.update({ notice: { text: `Not removed: ${getErrorMessage(error)}`, isError: true } }),
-        )
-        .then(() => setStep("Remove"));
-    }
-  };
-
-  return (
-    <button
-      type="button"
-      class={step === "Confirm" ? "primary danger" : undefined}
-      aria-label={`${step}: ${TEXTS[name].noun} of ${describeTarget(row)} ${describeRules([rule])}`}
-      onClick={onClick}
-      onBlur={() => step === "Confirm" && setStep("Remove")}
-    >
-      {step}
-    </button>
-  );
+  const entry = `${TEXTS[name].noun} of ${describeTarget(row)} ${describeRules([rule])}`;
+  const details = `It applies ${formatUntil(until, model.now)}.${reason ? ` Reason: ${escapeUnsafe(reason)}` : ""}`;
+  return <RemoveButton label={`Remove: ${entry}`} {...{ entry, details, remove }} />;
 }

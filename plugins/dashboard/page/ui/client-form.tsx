@@ -4,13 +4,15 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { LIMIT_MAX } from "../../../../shared/rules/bounds/limit-max.ts";
 import { UNLIMITED } from "../../../../shared/unlimited.ts";
-import type { ActionDuration, OperatorAction, OperatorActionKind } from "../admin.ts";
+import type { ActionDuration, OperatorActionKind } from "../admin.ts";
 import { changeClient } from "../bans/actions.ts";
+import { type ActionScope, buildActions } from "../bans/client-actions.ts";
 import { toSiteClient } from "../bans/site-ban.ts";
 import { describeForecast, getForecast } from "../clients/demand.ts";
 import type { LimitedRow } from "../clients/denial-history.ts";
 import type { SelectedClient } from "../clients/selected-client.ts";
 import { formatCount } from "../format.ts";
+import { formatClientKey } from "../key-names.ts";
 import { formatList } from "../phrases.ts";
 import { DURATIONS, ENTRY_DURATIONS, Select } from "./common.tsx";
 import { useDashboard, useTask } from "./context.ts";
@@ -24,9 +26,9 @@ const LABELS: Readonly<Record<OperatorActionKind, readonly [title: string, hint:
     "The client keeps its counter, so it is still rejected if it is over its limit.",
     "Lift the ban",
   ],
-  unblock: [
+  reset: [
     "Reset the counter",
-    "Gives the client its whole quota back, and lifts any ban.",
+    "Gives the client its whole quota back, and ends an automatic ban. A manual ban stays.",
     "Reset the counter",
   ],
   block: ["Ban this client", "Rejects the client’s requests, whatever its usage.", "Ban client"],
@@ -49,9 +51,6 @@ interface ClientFormProps {
   /** Switches to another action, or closes the form. */
   setKind(kind: OperatorActionKind | undefined): void;
 }
-
-/** Where an action applies: on the whole site, under the client's rule, or under all of its rules. */
-type ActionScope = "site" | "rule" | "rules";
 
 const RELEASE_OPTIONS = [
   [0, "Apply the normal limit"] as const,
@@ -96,45 +95,16 @@ function listScopes({ kind, client, siteKey }: ClientFormProps): readonly (reado
   ];
 }
 
-/** The values of the form. */
-interface Fields {
-  readonly kind: OperatorActionKind;
-  readonly scope: ActionScope;
-  readonly seconds: ActionDuration;
-  readonly limit: string;
-  readonly reason: { readonly reason?: string };
-  readonly replace: { readonly replace?: true };
-}
-
-/** Returns the actions to send for each rule. */
-function buildActions({
-  kind,
-  scope,
-  seconds,
-  limit,
-  reason,
-  replace,
-}: Fields): readonly [...OperatorAction[], OperatorAction] {
-  if (kind === "block") {
-    return [{ kind, seconds, ...reason, ...replace, ...(scope === "site" && { confirm: true }) }];
-  }
-  if (kind === "override") {
-    return [{ kind, seconds, limit: Number(limit), ...reason }];
-  }
-
-  const exemption: OperatorAction = { kind: "override", seconds, limit: UNLIMITED, ...reason };
-  return seconds !== 0 && scope !== "site" ? [exemption, { kind }] : [{ kind }];
-}
-
 export function ClientForm(props: ClientFormProps): VNode {
   const { kind, client, row, limit: currentLimit, siteKey, setKind } = props;
   const { store } = useDashboard();
-  const task = useTask();
+  const task = useTask(`The change of ${formatClientKey(client.key)} failed`);
   const forecast = useForecast(row);
   const suggested = forecast !== undefined && forecast.limit > currentLimit ? forecast.limit : undefined;
-  const isRelease = kind === "unban" || kind === "unblock";
+  const isRelease = kind === "unban" || kind === "reset";
 
   const [limit, setLimit] = useState(String(suggested ?? Math.min(LIMIT_MAX, Math.max(1, 2 * currentLimit))));
+  const [hasNoLimit, setNoLimit] = useState(false);
   const [seconds, setSeconds] = useState<ActionDuration>(isRelease ? 0 : 3_600);
   const [reason, reasonInput] = useReasonField();
   const [replace, replaceInput] = useReplaceField();
@@ -145,7 +115,14 @@ export function ClientForm(props: ClientFormProps): VNode {
   const scope = chosenScope ?? (defaultsToSite ? "site" : "rule");
 
   const others = (client.others ?? []).map(([rule, hash]) => ({ rule, hash, key: hash }));
-  const actions = buildActions({ kind, scope, seconds, limit, reason, replace });
+  const actions = buildActions({
+    kind,
+    scope,
+    seconds,
+    limit: hasNoLimit ? UNLIMITED : Number(limit),
+    reason,
+    replace,
+  });
   const setsTemporaryOverride = seconds !== "forever" && actions[0].kind === "override";
   const submit = async (): Promise<void> => {
     if (scope === "site" && siteKey !== undefined) {
@@ -154,7 +131,7 @@ export function ClientForm(props: ClientFormProps): VNode {
 
     const clients = [client, ...(scope === "rules" ? others : [])] as const;
     if (setsTemporaryOverride) {
-      await checkOverrides(clients);
+      await checkOverrides(clients, seconds);
     }
     return changeClient(store, clients, actions);
   };
@@ -170,15 +147,15 @@ export function ClientForm(props: ClientFormProps): VNode {
       isDangerous={kind === "block"}
       onClose={() => setKind(undefined)}
     >
-      {forecast && (kind === "unblock" || kind === "override") && (
+      {forecast && (kind === "reset" || kind === "override") && (
         <ForecastNote
           text={forecast.text}
-          suggested={kind === "unblock" ? suggested : undefined}
+          suggested={kind === "reset" ? suggested : undefined}
           onRaise={() => setKind("override")}
         />
       )}
       <div class="fields">
-        {kind === "override" && <LimitField limit={limit} setLimit={setLimit} />}
+        {kind === "override" && <LimitField limit={limit} isDisabled={hasNoLimit} setLimit={setLimit} />}
         {hasDuration && (
           <Select
             label={isRelease ? "Afterwards" : "Duration"}
@@ -188,6 +165,16 @@ export function ClientForm(props: ClientFormProps): VNode {
           />
         )}
       </div>
+      {kind === "override" && (
+        <label>
+          <input
+            type="checkbox"
+            checked={hasNoLimit}
+            onChange={({ currentTarget }) => setNoLimit(currentTarget.checked)}
+          />{" "}
+          Unlimited
+        </label>
+      )}
       {scopes.length > 1 && <Select label="Apply to" value={scope} options={scopes} onChange={setScope} />}
       {hasReason && reasonInput}
       {kind === "block" && replaceInput}
@@ -218,9 +205,11 @@ const ForecastNote = ({ text, suggested, onRaise }: ForecastNoteProps): VNode =>
 
 const LimitField = ({
   limit,
+  isDisabled,
   setLimit,
 }: {
   readonly limit: string;
+  readonly isDisabled: boolean;
   setLimit(limit: string): void;
 }): VNode => (
   <label class="field">
@@ -230,6 +219,7 @@ const LimitField = ({
       min={1}
       max={LIMIT_MAX}
       required
+      disabled={isDisabled}
       value={limit}
       onInput={({ currentTarget }) => setLimit(currentTarget.value)}
     />

@@ -2,14 +2,14 @@
 
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { isConcurrencyLimit } from "../../../../shared/algorithms/table.ts";
 import { type ClientBan, getUsedFraction } from "../../../../shared/client-status.ts";
 import { isForever } from "../../../../shared/forever.ts";
 import { formatKey } from "../../../../shared/keys/display.ts";
 import { escapeUnsafe } from "../../../../shared/quote.ts";
 import { isOneClient } from "../../../../shared/rules/lists/site-bans.ts";
-import { canQueryOwner, hasReadableKey, isUnlimited, type OperatorActionKind } from "../admin.ts";
+import { canQueryOwner, hasReadableKey, isUnlimited } from "../admin.ts";
 import { changeClient } from "../bans/actions.ts";
+import { ACTION_BUTTONS, listOtherRules, type PanelAction } from "../bans/client-actions.ts";
 import { getSiteKey, isSiteKeyOf } from "../bans/site-ban.ts";
 import { describeClientStatus } from "../clients/client-status.ts";
 import type { ClientView } from "../clients/client-views.ts";
@@ -20,38 +20,29 @@ import { findKnownStatus } from "../clients/known-status.ts";
 import type { SelectedClient } from "../clients/selected-client.ts";
 import { buildTimeline, describeEvent } from "../clients/timeline.ts";
 import { formatApproxDuration, formatClock, formatCount, formatTimeLeft } from "../format.ts";
+import { formatClientKey } from "../key-names.ts";
 import { formatAuthor, formatList, formatQuota, formatTimeOfDay, formatUntil } from "../phrases.ts";
 import { formatSettings, getSettingFacts } from "../rules/rule-settings.ts";
 import { getBusiestAccount } from "../snapshot.ts";
+import { rewordForPage } from "../worker-texts.ts";
 import { ClientForm } from "./client-form.tsx";
 import { REASONS, STATUS_LABELS, StatusPill } from "./clients.tsx";
-import { ErrorText, Facts, Key, Meter } from "./common.tsx";
-import { type Dashboard, useDashboard, useTask } from "./context.ts";
+import { Facts, Key, Meter } from "./common.tsx";
+import { type Dashboard, useDashboard } from "./context.ts";
 import { Panel } from "./panel.tsx";
+import { RemoveButton } from "./remove-button.tsx";
 import { TopUpForm } from "./top-up-form.tsx";
 
 const POPS_NAMED_MAX = 6;
 const EVENTS_MAX = 50;
 
-type PanelAction = OperatorActionKind | "top-up";
-
-const ACTIONS: readonly (readonly [PanelAction, string])[] = [
-  ["unban", "Lift ban"],
-  ["unblock", "Reset counter"],
-  ["block", "Ban"],
-  ["override", "Override limit"],
-  ["top-up", "Top up"],
-];
-
 /** A client from the page's URL is known only by its hash, until a message contains its readable key. */
 function resolveClient({ store: { state }, model }: Dashboard, client: SelectedClient): SelectedClient {
-  if (client.key !== client.hash && client.others !== undefined) {
-    return client;
-  }
   const known = listDenialPeriods(state, new Set([client.hash])).find(({ rule }) => rule === client.rule);
   const readable = known?.key ?? model.snapshot.chosen?.key ?? state.client?.accounts[0]?.key;
   const key = client.key === client.hash ? (readable ?? client.key) : client.key;
-  return { ...client, key, others: client.others ?? known?.others ?? [] };
+  const resolved = { ...client, key, others: client.others ?? known?.others ?? [] };
+  return { ...resolved, others: listOtherRules(resolved, known?.isAddress, model.rules) };
 }
 
 const isSameClient = (a: Pick<SelectedClient, "rule" | "hash">, b: SelectedClient): boolean =>
@@ -124,7 +115,7 @@ export function ClientPanel({ selected }: { readonly selected: SelectedClient })
   const isOffered = (kind: PanelAction): boolean =>
     kind === "unban"
       ? hasOwnBan || siteKeys.lift !== undefined
-      : kind !== "top-up" || !isConcurrencyLimit(usage.quota?.algorithm ?? "");
+      : kind !== "top-up" || model.rules.get(client.rule)?.topUp !== undefined;
 
   return (
     <Panel
@@ -236,10 +227,10 @@ function Callouts({ client, view }: { readonly client: SelectedClient; readonly 
       )}
       {reason && <p class="callout accent">{reason.join(". ")}</p>}
       {state.client?.problem && (
-        <p class="callout warning">The counter could not be read: {state.client.problem}</p>
+        <p class="callout warning">The counter could not be read: {rewordForPage(state.client.problem)}</p>
       )}
       {state.client?.warning && !hasWiderBan && (
-        <p class="callout warning">Warning: {state.client.warning}.</p>
+        <p class="callout warning">Warning: {rewordForPage(state.client.warning)}.</p>
       )}
     </>
   );
@@ -255,16 +246,18 @@ interface ActionButtonsProps {
 function ActionButtons({ isOffered, action, setAction }: ActionButtonsProps): VNode {
   return (
     <div class="actions">
-      {ACTIONS.filter(([kind]) => isOffered(kind)).map(([kind, label]) => (
-        <button
-          key={kind}
-          type="button"
-          aria-expanded={action === kind}
-          onClick={() => setAction(action === kind ? undefined : kind)}
-        >
-          {label}
-        </button>
-      ))}
+      {Object.entries(ACTION_BUTTONS)
+        .filter(([, kind]) => isOffered(kind))
+        .map(([label, kind]) => (
+          <button
+            key={kind}
+            type="button"
+            aria-expanded={action === kind}
+            onClick={() => setAction(action === kind ? undefined : kind)}
+          >
+            {label}
+          </button>
+        ))}
     </div>
   );
 }
@@ -314,7 +307,6 @@ function OverrideNote({
   readonly override: { readonly limit: number; readonly until: number };
 }): VNode {
   const { store, model } = useDashboard();
-  const task = useTask();
   const hasNoLimit = isUnlimited(override.limit, model.rules.get(client.rule));
   // The history lacks the overrides from code and from imports.
   const change = model.activeChanges.find(
@@ -322,22 +314,20 @@ function OverrideNote({
   );
   const remove = (): Promise<void> => changeClient(store, [client], [{ kind: "override", limit: null }]);
 
+  const limit = hasNoLimit ? "No limit" : `Limit of ${formatCount(override.limit)}`;
+  const text = `${limit} ${formatUntil(override.until, model.now)}${change ? `, set by ${formatAuthor(change)}` : ""}.`;
   return (
-    <>
-      <div id="override" class="callout warning">
-        <p>
-          {hasNoLimit ? "No limit" : `Limit of ${formatCount(override.limit)}`}{" "}
-          {formatUntil(override.until, model.now)}
-          {change && `, set by ${formatAuthor(change)}`}.
-        </p>
-        {store.state.mayChange && (
-          <button type="button" aria-label="Remove the override" onClick={() => task.run(remove)}>
-            Remove
-          </button>
-        )}
-      </div>
-      <ErrorText text={task.error} />
-    </>
+    <div id="override" class="callout warning">
+      <p>{text}</p>
+      {store.state.mayChange && (
+        <RemoveButton
+          label="Remove the override"
+          entry={`override of ${formatClientKey(client.key)} under ${client.rule}`}
+          details={text}
+          remove={remove}
+        />
+      )}
+    </div>
   );
 }
 

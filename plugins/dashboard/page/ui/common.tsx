@@ -205,6 +205,13 @@ export const handleSubmit =
     submit();
   };
 
+/** For a button that confirms something. The second click of a double click was not meant for it. */
+export function ignoreDoubleClick(event: MouseEvent): void {
+  if (event.detail > 1) {
+    event.preventDefault();
+  }
+}
+
 export interface Column<Row> {
   readonly name: string;
   /** `number` aligns right. `wide` and `widest` are hidden in narrow tables. */

@@ -44,11 +44,28 @@ export interface Task {
   run(action: () => Promise<void>): void;
 }
 
-/** Tracks an asynchronous action, such as the submission of a form. */
-export function useTask(): Task {
+/**
+ * Tracks an asynchronous action, such as the submission of a form.
+ * @param failure begins the notice if the action fails after its form was closed
+ */
+export function useTask(failure = "The last action failed"): Task {
+  const { store } = useDashboard();
   const [task, setTask] = useState<{ readonly isRunning: boolean; readonly error?: string }>({
     isRunning: false,
   });
+
+  const isShown = useRef(true);
+  useLayoutEffect(
+    () => () => {
+      isShown.current = false;
+    },
+    [],
+  );
+  const fail = (error: string): void =>
+    isShown.current
+      ? setTask({ isRunning: false, error })
+      : store.update({ notice: { text: `${failure}: ${error}`, isError: true } });
+
   return {
     isRunning: task.isRunning,
     error: task.error,
@@ -59,7 +76,7 @@ export function useTask(): Task {
       setTask({ isRunning: true });
       action().then(
         () => setTask({ isRunning: false }),
-        (error: unknown) => setTask({ isRunning: false, error: getErrorMessage(error) }),
+        (error: unknown) => fail(getErrorMessage(error)),
       );
     },
   };

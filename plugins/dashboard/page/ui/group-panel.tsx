@@ -19,10 +19,10 @@ const LABELS: Readonly<
   Record<GroupAction["what"], readonly [button: string, title: string, effect: string]>
 > = {
   unban: ["Lift bans", "Lift the bans of", "These clients keep their counters."],
-  unblock: [
+  reset: [
     "Reset counters",
     "Reset the counters of",
-    "Gives these clients their whole quota back, and lifts their bans.",
+    "Gives these clients their whole quota back, and ends their automatic bans. Manual bans stay.",
   ],
   block: ["Ban all", "Ban", "Rejects every request of these clients."],
 };
@@ -64,7 +64,7 @@ export function GroupPanel({ selected }: { readonly selected: GroupLine }): VNod
       )}
       {store.state.mayChange && (
         <div class="actions">
-          {(["unban", "unblock", "block"] as const)
+          {(["unban", "reset", "block"] as const)
             .filter((what) => what !== "unban" || hasBans)
             .map((what) => (
               <button
@@ -101,7 +101,7 @@ interface GroupFormProps {
 
 function GroupForm({ what, group: { rule, common, clients }, onClose }: GroupFormProps): VNode {
   const { store, model } = useDashboard();
-  const task = useTask();
+  const task = useTask("The change of the group failed");
   const [seconds, setSeconds] = useState<ActionDuration>(3_600);
   const [reason, reasonInput] = useReasonField();
   const [replace, replaceInput] = useReplaceField();

@@ -15,7 +15,7 @@ import { useReplaceField } from "./replace-field.tsx";
 
 export function NetworkForm({ onClose }: { onClose(): void }): VNode {
   const { store, model } = useDashboard();
-  const task = useTask();
+  const task = useTask("The ban failed");
   const names = [...model.rules.keys()];
   const [text, setText] = useState("");
   const [rule, setRule] = useState(store.ui.ruleFilter ?? WHOLE_SITE);

@@ -2,11 +2,11 @@
 
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { fetchPermanentLimit } from "../admin.ts";
+import { fetchLongerOverride } from "../admin.ts";
 import { REPLACE_LABEL } from "../bans/action-notice.ts";
 import type { SelectedClient } from "../clients/selected-client.ts";
 import { formatCount } from "../format.ts";
-import { formatList } from "../phrases.ts";
+import { formatList, formatUntil } from "../phrases.ts";
 import { useDashboard } from "./context.ts";
 
 /** Returns the fields for the API call of a ban, and the input that sets them. */
@@ -28,33 +28,36 @@ export function useReplaceField(): readonly [fields: { readonly replace?: true }
 
 /**
  * Returns a check to run before a temporary override is set, and the checkbox that the form then requires. The check rejects
- * if it finds a permanent override that the checkbox does not name yet. It asks the owners, because the stream reports
- * only recent changes.
+ * if it finds a longer override that the checkbox does not name yet. It asks the owners, because the stream reports only
+ * recent changes.
  */
 export function useOverrideConsent(): readonly [
-  check: (clients: readonly SelectedClient[]) => Promise<void>,
+  check: (clients: readonly SelectedClient[], seconds: number) => Promise<void>,
   input: VNode | false,
 ] {
   const { store } = useDashboard();
   const [named, setNamed] = useState<readonly string[]>([]);
 
-  const describe = async (client: SelectedClient): Promise<readonly string[]> => {
-    const limit = await fetchPermanentLimit(store.requireAccess(), client);
-    return limit === undefined ? [] : [`${formatCount(limit)} under ${client.rule}`];
+  const describe = async (client: SelectedClient, seconds: number): Promise<readonly string[]> => {
+    const { now } = store;
+    const longer = await fetchLongerOverride(store.requireAccess(), client, now + 1_000 * seconds);
+    return longer
+      ? [`${formatCount(longer.limit)} under ${client.rule} ${formatUntil(longer.until, now)}`]
+      : [];
   };
-  const check = async (clients: readonly SelectedClient[]): Promise<void> => {
-    const found = (await Promise.all(clients.map(describe))).flat();
+  const check = async (clients: readonly SelectedClient[], seconds: number): Promise<void> => {
+    const found = (await Promise.all(clients.map((client) => describe(client, seconds)))).flat();
     if (found.some((override) => !named.includes(override))) {
       setNamed(found);
-      throw new Error("Nothing was changed yet. Confirm that you want to replace the permanent override.");
+      throw new Error("Nothing was changed yet. Confirm that you want to replace the longer override.");
     }
   };
 
   const input = named.length > 0 && (
     <div key={named.join()} class="callout warning">
       <label>
-        <input type="checkbox" required /> The client has a permanent override of {formatList(named)}, which
-        does not return when a temporary one ends. Replace it anyway.
+        <input type="checkbox" required /> The client has an override of {formatList(named)}. It does not
+        return when a shorter one ends. Replace it anyway.
       </label>
     </div>
   );

@@ -6,11 +6,12 @@ import type { AttributedRuleChange } from "../../../../shared/protocol/manual-ch
 import { LIMIT_MAX } from "../../../../shared/rules/bounds/limit-max.ts";
 import { formatDuration } from "../../../../shared/time.ts";
 import type { LiveRule } from "../../../api/logic/dashboard-stream.ts";
+import { getPlanLimit } from "../../../api/logic/plan-limits.ts";
 import { changeRule, type UnconfirmedRuleChange } from "../admin.ts";
 import { formatCount, pluralize } from "../format.ts";
-import { formatAuthor, formatQuota, formatTimeOfDay } from "../phrases.ts";
+import { formatAuthor, formatList, formatQuota, formatTimeOfDay } from "../phrases.ts";
 import { getRuleKey } from "../stream/state.ts";
-import { DURATIONS, ErrorText, handleSubmit, OperatorField, Select } from "./common.tsx";
+import { DURATIONS, ErrorText, handleSubmit, ignoreDoubleClick, OperatorField, Select } from "./common.tsx";
 import { type Dashboard, useDashboard, useTask } from "./context.ts";
 
 /** A rule with all its plans, or one plan. */
@@ -120,11 +121,11 @@ export function RuleDialog({
     setWarning(undefined);
   };
 
-  const task = useTask();
+  const target = targets[fields.target] ?? { rule: "" };
+  const task = useTask(`The change of ${formatTarget(target)} failed`);
   const dialog = useRef<HTMLDialogElement>(null);
   useLayoutEffect(() => dialog.current?.showModal(), []);
 
-  const target = targets[fields.target] ?? { rule: "" };
   const isRevert = fields.kind === "end";
   const submit = async (): Promise<void> => {
     const body = {
@@ -134,6 +135,9 @@ export function RuleDialog({
       confirm: warning?.confirm,
     };
     const unconfirmed = await changeRule(store.requireAccess(), target.rule, body);
+    if (unconfirmed !== undefined && !dialog.current?.open) {
+      throw new Error("it needs your confirmation. Open the dialog again.");
+    }
     setWarning(unconfirmed);
     if (unconfirmed !== undefined) {
       return;
@@ -156,10 +160,15 @@ export function RuleDialog({
         <fieldset class="form" disabled={task.isRunning}>
           <ChangeInputs fields={fields} targets={targets} edit={edit} />
         </fieldset>
-        <div role="status">{warning && <ChangeWarning warning={warning} />}</div>
+        <div role="status">
+          {fields.kind === "limit" && fields.limit !== "" && (
+            <LoweredPlans target={target} limit={Number(fields.limit)} />
+          )}
+          {warning && <ChangeWarning warning={warning} />}
+        </div>
         <ErrorText text={task.error} />
         <div class="actions">
-          <button type="submit" class="primary" aria-disabled={task.isRunning}>
+          <button type="submit" class="primary" aria-disabled={task.isRunning} onClick={ignoreDoubleClick}>
             {task.isRunning ? "Applying…" : submitLabel}
           </button>
           <button type="button" onClick={() => dialog.current?.close()}>
@@ -187,6 +196,37 @@ function CurrentLimits({ target }: { readonly target: RuleOrPlan }): VNode {
     <p class="hint">
       Deployed: {limits.join(", ")}.
       {changes.map((change) => ` Now ${describeRuleChange(change, deployed, model.now)}.`)}
+    </p>
+  );
+}
+
+/** Lists the plans whose current limit falls if the whole rule gets this limit. */
+function LoweredPlans({
+  target,
+  limit,
+}: {
+  readonly target: RuleOrPlan;
+  readonly limit: number;
+}): VNode | null {
+  const { store, model } = useDashboard();
+  const { deployed, rules } = store.state;
+  const variants = deployed.filter(({ name }) => name === target.rule);
+  const base = variants.find(({ plan }) => plan === undefined);
+  const isRaise = limit > (model.rules.get(target.rule)?.limit ?? 0);
+  if (target.plan !== undefined || base === undefined || isRaise) {
+    return null;
+  }
+
+  const lowered = variants.flatMap((variant) => {
+    const before = rules.get(getRuleKey(variant))?.limit ?? variant.limit;
+    const after = getPlanLimit(limit, base.limit, variant.limit);
+    return variant.plan !== undefined && after < before
+      ? `${formatKey(variant.plan)} from ${formatCount(before)} to ${formatCount(after)}`
+      : [];
+  });
+  return lowered.length === 0 ? null : (
+    <p id="lowered-plans" class="callout warning">
+      This also lowers the {lowered.length === 1 ? "plan" : "plans"} {formatList(lowered)}.
     </p>
   );
 }

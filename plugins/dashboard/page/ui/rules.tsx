@@ -3,8 +3,9 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { formatKey } from "../../../../shared/keys/display.ts";
 import type { AttributedRuleChange } from "../../../../shared/protocol/manual-change.ts";
+import { isUnlimited } from "../../../../shared/unlimited.ts";
 import type { LiveRule } from "../../../api/logic/dashboard-stream.ts";
-import { formatCount, formatPercent } from "../format.ts";
+import { formatCount, formatPercent, pluralize } from "../format.ts";
 import { formatQuota } from "../phrases.ts";
 import { formatSettings } from "../rules/rule-settings.ts";
 import { RULES_LOADED_MAX } from "../traffic/rule-traffic.ts";
@@ -15,6 +16,13 @@ import { describeRuleChange, formatTarget, RuleDialog, type RuleDialogRequest } 
 
 /** The live range has no history by rule, so the table sums the current and the two previous minutes. */
 const RECENT_MINUTES = { ...RANGES["1h"], bars: 3 };
+
+const MODE_TONES = {
+  Enforce: "neutral",
+  Shadow: "accent",
+  Off: "warning",
+  "Not enforced": "warning",
+} as const;
 
 interface RuleTableRow {
   readonly rule: LiveRule;
@@ -45,7 +53,6 @@ const COLUMNS: readonly Column<RuleTableRow>[] = [
   },
   {
     name: "Mode",
-    class: "wide",
     render: renderMode,
   },
   {
@@ -195,24 +202,46 @@ function RuleName({ rule }: { readonly rule: LiveRule }): VNode {
   );
 }
 
-function renderLimit({ rule, plans }: RuleTableRow): VNode {
-  const planLimits = plans.map((plan) => `${formatKey(plan.plan ?? "")}: ${formatQuota(plan)}`);
+function getMode(
+  { mode, enforceOff, plan }: LiveRule,
+  changes: RuleTableRow["changes"],
+): keyof typeof MODE_TONES {
+  if (changes.some((change) => change.mode === "off" && change.plan === plan)) {
+    return "Off";
+  }
+  if (enforceOff) {
+    return "Not enforced";
+  }
+  return mode === "shadow" ? "Shadow" : "Enforce";
+}
+
+function renderLimit({ rule, plans, changes }: RuleTableRow): VNode {
+  const describePlan = (plan: LiveRule): string => {
+    const mode = getMode(plan, changes);
+    const quota = isUnlimited(plan.limit) ? "unlimited" : formatQuota(plan);
+    return `${formatKey(plan.plan ?? "")}: ${quota}${mode === getMode(rule, changes) ? "" : ` (${mode})`}`;
+  };
+
   return (
-    <span title={planLimits.join("\n") || undefined}>
-      {formatQuota(rule)}
+    <>
+      {isUnlimited(rule.limit) ? "Unlimited" : formatQuota(rule)}
       {plans.length > 0 && (
-        <span class="dim wide"> · {plans.length === 1 ? "1 plan" : `${plans.length} plans`}</span>
+        <details class="plans">
+          <summary>{pluralize(plans.length, "plan")}</summary>
+          <ul>
+            {plans.map((plan) => (
+              <li key={plan.plan}>{describePlan(plan)}</li>
+            ))}
+          </ul>
+        </details>
       )}
-    </span>
+    </>
   );
 }
 
 function renderMode({ rule, changes }: RuleTableRow): VNode {
-  const isOff = changes.some(({ mode, plan }) => mode === "off" && plan === undefined);
-  if (isOff) {
-    return <Pill tone="warning">Off</Pill>;
-  }
-  return rule.mode === "shadow" ? <Pill tone="accent">Shadow</Pill> : <Pill tone="neutral">Enforce</Pill>;
+  const mode = getMode(rule, changes);
+  return <Pill tone={MODE_TONES[mode]}>{mode}</Pill>;
 }
 
 function renderRejectionRate(row: RuleTableRow): VNode | undefined {

@@ -10,6 +10,7 @@ import { describeClientStatus } from "../clients/client-status.ts";
 import { listDenialPeriods, listManualChanges } from "../clients/denial-history.ts";
 import type { SelectedClient } from "../clients/selected-client.ts";
 import { getErrorMessage, pluralize } from "../format.ts";
+import { unescapeKey } from "../key-names.ts";
 import { CloseButton, handleSubmit, Icon, Key } from "./common.tsx";
 import { type Dashboard, useDashboard } from "./context.ts";
 
@@ -85,7 +86,8 @@ function addFound(
     .filter(({ hash }) => !isNetworkHash(hash))
     .map(({ rule, hash, key, statuses }) => {
       // Rules that count by the same key are linked to each other.
-      const others = found.filter((other) => other.rule !== rule && other.key === key);
+      // A hash names a client under one rule only.
+      const others = found.filter((other) => other.rule !== rule && other.key === key && key !== hash);
       const client = { rule, hash, key, others: others.map((other) => [other.rule, other.hash] as const) };
       store.searchedKeys.set(hash, key);
       const status = pickStatus(statuses);
@@ -145,7 +147,7 @@ async function search(dashboard: Dashboard, text: string): Promise<SearchResult>
   const needle = text.toLowerCase();
   const similar = new Map<string, SelectedClient>();
   for (const client of [...periods, ...snapshot.clients, ...limited]) {
-    if (client.key.toLowerCase().includes(needle) || client.hash?.startsWith(needle)) {
+    if (unescapeKey(client.key).toLowerCase().includes(needle) || client.hash?.startsWith(needle)) {
       similar.set(`${client.rule} ${client.hash ?? client.key}`, client);
     }
   }

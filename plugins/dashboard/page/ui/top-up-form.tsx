@@ -1,35 +1,45 @@
-/** The form that gives one client more quota. */
+/** The form that gives one client more quota, or takes its credits back. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { LIMIT_MAX } from "../../../../shared/rules/bounds/limit-max.ts";
 import { topUpClient } from "../bans/actions.ts";
 import type { SelectedClient } from "../clients/selected-client.ts";
+import { formatClientKey } from "../key-names.ts";
 import { Select } from "./common.tsx";
 import { useDashboard, useTask } from "./context.ts";
 import { ActionForm } from "./panel.tsx";
 
 const VALIDITIES = [
-  [false, "This period"],
-  [true, "Until used"],
+  ["period", "This period"],
+  ["credits", "Until used"],
 ] as const;
 
 export function TopUpForm({ client, onClose }: { readonly client: SelectedClient; onClose(): void }): VNode {
-  const { store } = useDashboard();
-  const task = useTask();
+  const { store, model } = useDashboard();
+  const task = useTask(`The top-up of ${formatClientKey(client.key)} failed`);
   const [amount, setAmount] = useState("");
-  const [carryOver, setCarryOver] = useState<boolean>(false);
+  const [validity, setValidity] = useState<(typeof VALIDITIES)[number][0]>("period");
+  const [isTakeBack, setTakeBack] = useState(false);
   // If a response is lost, a second submission must not add the amount again.
   const [formId] = useState(() => crypto.getRandomValues(new Uint32Array(4)).join("-"));
 
+  const allowsCredits = model.rules.get(client.rule)?.topUp === "credits";
   const submit = (): Promise<void> =>
-    topUpClient(store, client, { amount: Number(amount), carryOver, idempotencyKey: formId });
+    topUpClient(store, client, {
+      amount: isTakeBack ? -Number(amount) : Number(amount),
+      carryOver: isTakeBack || validity === "credits",
+      idempotencyKey: formId,
+    });
 
+  const hint = allowsCredits
+    ? "Adds to the client’s quota, on top of its limit. An amount that is valid until used becomes credits."
+    : "Adds to the client’s quota in this period, on top of its limit.";
   return (
     <ActionForm
       title="Top up"
-      hint="Adds to the client’s quota, on top of its limit. An amount that is valid until used becomes credits."
-      submitLabel="Add quota"
-      isDangerous={false}
+      hint={isTakeBack ? "Removes credits. If the client has spent them, it owes the difference." : hint}
+      submitLabel={isTakeBack ? "Take back" : "Add quota"}
+      isDangerous={isTakeBack}
       {...{ task, submit, onClose }}
     >
       <div class="fields">
@@ -44,8 +54,20 @@ export function TopUpForm({ client, onClose }: { readonly client: SelectedClient
             onInput={({ currentTarget }) => setAmount(currentTarget.value)}
           />
         </label>
-        <Select label="Valid" value={carryOver} options={VALIDITIES} onChange={setCarryOver} />
+        {allowsCredits && !isTakeBack && (
+          <Select label="Valid" value={validity} options={VALIDITIES} onChange={setValidity} />
+        )}
       </div>
+      {allowsCredits && (
+        <label>
+          <input
+            type="checkbox"
+            checked={isTakeBack}
+            onChange={({ currentTarget }) => setTakeBack(currentTarget.checked)}
+          />{" "}
+          Take credits back instead
+        </label>
+      )}
     </ActionForm>
   );
 }

@@ -143,7 +143,7 @@ interface Selection {
 
 function ExportButton({ query, filter }: Selection): VNode {
   const { store } = useDashboard();
-  const task = useTask();
+  const task = useTask("The export failed");
 
   const download = async (): Promise<void> => {
     if (filter.error !== undefined) {
