@@ -9,7 +9,7 @@
 
 import { getAccountName, SWEEP_INTERVAL } from "../../shared/owner/accounts.ts";
 import { type Command, type CommandRefusal, IDEMPOTENCY_TTL } from "../../shared/protocol/commands.ts";
-import { after, type EpochMs, epochMs } from "../../shared/time.ts";
+import { after, type DurationMs, durationMs, type EpochMs, epochMs } from "../../shared/time.ts";
 import type { Kv } from "../kv.ts";
 
 const PREFIX = "charges:";
@@ -17,6 +17,9 @@ const WEEK_MS = 7 * 86_400_000;
 
 /** A week's keys are kept for IDEMPOTENCY_TTL after its end. */
 const KEPT_WEEKS = 1 + Math.ceil(IDEMPOTENCY_TTL / WEEK_MS);
+
+/** No key is kept for longer. */
+export const CHARGE_KEY_TTL_MAX: DurationMs = durationMs(KEPT_WEEKS * WEEK_MS);
 
 /**
  * Three digits spread a client's keys over 4,096 rows a week. The documented capacity of a million keys puts 244 into the
@@ -40,24 +43,33 @@ const getRowName = (week: number, account: string, id: string): string =>
   getAccountPrefix(week, account) + id.slice(0, ROW_DIGITS);
 const readRow = (kv: Kv, name: string): AmountsById => (kv.get(name) ?? {}) as AmountsById;
 
-/** Returns `duplicate` if the charge was counted before, a refusal if its key cannot be used, and otherwise `undefined`. */
+/** Returns the amount of the charge with this key, if it was counted here. */
+export function findCharge(kv: Kv, account: string, id: string, now: EpochMs): number | undefined {
+  // An object that has moved may have a clock that is behind, so this also reads the next week.
+  const weeks = Array.from({ length: KEPT_WEEKS + 1 }, (_, index) => getWeek(now) + 1 - index);
+  return weeks
+    .map((week) => readRow(kv, getRowName(week, account, id))[id])
+    .find((amount) => amount !== undefined);
+}
+
+/**
+ * Returns `duplicate` if the charge was counted before, a refusal if its key cannot be used, and otherwise `undefined`.
+ * @param elsewhere the amount that another address of the client has counted for the key
+ */
 export function checkChargeKey(
   kv: Kv,
   account: string,
   id: string,
   amount: number,
   now: EpochMs,
+  elsewhere?: number,
 ): "duplicate" | "key-reused" | "too-many-charges" | undefined {
-  const week = getWeek(now);
-  // An object that has moved may have a clock that is behind, so this also reads the next week.
-  const rows = Array.from({ length: KEPT_WEEKS + 1 }, (_, index) =>
-    readRow(kv, getRowName(week + 1 - index, account, id)),
-  );
-  const known = rows.find((row) => row[id] !== undefined)?.[id];
+  const known = elsewhere ?? findCharge(kv, account, id, now);
   if (known !== undefined) {
     return known === amount ? "duplicate" : "key-reused";
   }
-  return Object.keys(rows[1] as AmountsById).length >= ROW_KEYS_MAX ? "too-many-charges" : undefined;
+  const row = readRow(kv, getRowName(getWeek(now), account, id));
+  return Object.keys(row).length >= ROW_KEYS_MAX ? "too-many-charges" : undefined;
 }
 
 /** Returns the command, which says whether it repeats a charge, or the refusal of a charge whose key cannot be used. */
@@ -65,13 +77,14 @@ export function markDuplicateCharge(
   kv: Kv,
   command: Command,
   now: EpochMs,
+  elsewhere?: number,
 ): Command | { readonly error: CommandRefusal } {
   const { action } = command;
   if (action.kind !== "charge" || action.id === undefined) {
     return command;
   }
 
-  const status = checkChargeKey(kv, getAccountName(command), action.id, action.amount, now);
+  const status = checkChargeKey(kv, getAccountName(command), action.id, action.amount, now, elsewhere);
   const isDuplicate = status === "duplicate";
   return status === undefined || isDuplicate
     ? { ...command, action: { ...action, isDuplicate } }

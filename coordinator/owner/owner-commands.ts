@@ -1,7 +1,7 @@
 /**
  * Executes the commands that an owner receives. `shared/owner/commands/table.ts` says which of these steps a command needs:
  *
- *     survey ──▶ execute ──▶ write the row ──▶ announce ──▶ wait for the delivery ──▶ reply
+ *     fetch the account ──▶ survey ──▶ execute ──▶ write the row ──▶ announce ──▶ wait for the delivery ──▶ reply
  */
 
 import { sleep, withTimeout } from "../../platform/timer.ts";
@@ -12,6 +12,7 @@ import { getCommandName, getTraits, isInspection } from "../../shared/owner/comm
 import { decodeCommand } from "../../shared/protocol/command-schema.ts";
 import type { Command, CommandAction, CommandReply } from "../../shared/protocol/commands.ts";
 import { encodeCommandReply } from "../../shared/protocol/commands.ts";
+import type { AccountAddress } from "../../shared/protocol/entries.ts";
 import type { Announcement } from "../../shared/protocol/messages.ts";
 import { SCHEMA } from "../../shared/protocol/schema.ts";
 import { after, type DurationMs, durationMs, type EpochMs, epochMs } from "../../shared/time.ts";
@@ -19,9 +20,10 @@ import type { Alarm } from "../alarm.ts";
 import type { Announcer } from "../announcer.ts";
 import type { ObjectHost } from "../plugin.ts";
 import type { ObjectPluginSet } from "../plugin-set.ts";
-import { deleteChargeKeys, markDuplicateCharge, storeChargeKey } from "./charge-keys.ts";
+import { deleteChargeKeys, findCharge, markDuplicateCharge, storeChargeKey } from "./charge-keys.ts";
 import { LINKS_PREFIX, readLinks } from "./counter-links.ts";
 import { addRetry } from "./list-retries.ts";
+import { Mover } from "./mover.ts";
 import type { AccountRef, OwnerStore } from "./owner-store.ts";
 import { type Execution, SlotWaits } from "./slot-waits.ts";
 import { SURVEY_TIMEOUT, type Surveys } from "./surveys.ts";
@@ -48,6 +50,7 @@ async function waitForDelivery(sent: Promise<boolean>): Promise<boolean> {
 
 export class OwnerCommands {
   readonly slots: SlotWaits = new SlotWaits();
+  readonly mover: Mover;
   readonly #ctx: DurableObjectState;
   readonly #alarm: Alarm;
   readonly #plugins: ObjectPluginSet;
@@ -56,7 +59,7 @@ export class OwnerCommands {
   readonly #store: OwnerStore;
 
   constructor(
-    { ctx, alarm }: ObjectHost,
+    { ctx, env, alarm }: ObjectHost,
     plugins: ObjectPluginSet,
     announcer: Announcer,
     surveys: Surveys,
@@ -68,6 +71,11 @@ export class OwnerCommands {
     this.#announcer = announcer;
     this.#surveys = surveys;
     this.#store = store;
+    this.mover = new Mover(ctx, env, store, (command) => {
+      const { reply, applied } = this.#execute(command, epochMs(Date.now()));
+      ctx.waitUntil(applied);
+      return reply;
+    });
   }
 
   /**
@@ -77,27 +85,68 @@ export class OwnerCommands {
   async execute(frame: Uint8Array): Promise<Uint8Array> {
     const decoded = decodeCommand(frame);
     return encodeCommandReply(
-      decoded.ok ? await this.#handle(decoded.value) : { error: decoded.error, speaks: SCHEMA },
+      decoded.ok ? await this.#gatherAndHandle(decoded.value) : { error: decoded.error, speaks: SCHEMA },
     );
   }
 
-  async #handle(command: Command): Promise<CommandReply> {
+  /** Fetches the client's earlier accounts if the command names any. */
+  async #gatherAndHandle(command: Command): Promise<CommandReply> {
     const { action } = command;
-    this.#checkUsagePlugin(action);
+    if (action.kind !== "gather") {
+      return this.#handle(command, []);
+    }
 
+    const { next = action, sources } = action;
+    const isUrgent = getTraits(next).account === "prefers";
+    const { hasArrived, charged, error } = await this.mover.gather(command, action, isUrgent);
+    if (error === "cannot-move" || (error !== undefined && !isUrgent)) {
+      return { error };
+    }
+    const reply = await this.#handle({ ...command, action: next }, sources, charged);
+    return "result" in reply ? { ...reply, hasArrived } : reply;
+  }
+
+  /**
+   * @param asked the addresses that have been asked for the key of a charge
+   * @param chargedThere what one of them has charged for it
+   */
+  async #handle(
+    command: Command,
+    asked: readonly AccountAddress[],
+    chargedThere?: number,
+  ): Promise<CommandReply> {
+    const { action } = command;
+    const { account } = getTraits(action);
+    const mustRecall = (): boolean => account !== "ignores" && !command.isLocal && this.mover.isAway(command);
+    const recall = async (): Promise<boolean> =>
+      (await this.mover.recall(command, account === "prefers")) || account === "prefers";
+    this.#checkUsagePlugin(action);
     this.#store.load([command]);
+    if (mustRecall() && !(await recall())) {
+      return { error: "peer-unreachable" };
+    }
+
+    // Wait for whatever the command depends on.
     const needsSurvey = this.#store.accounts.needsSurvey(command, epochMs(Date.now()));
     const findings = needsSurvey ? await this.#surveys.surveyClient(command) : undefined;
-
-    const execute = (now: EpochMs = epochMs(Date.now())): Execution => this.#execute(command, now, findings);
-    switch (action.kind) {
-      case "acquire":
-        return this.slots.acquire(action, (poll, now) => this.#execute({ ...command, action: poll }, now));
-      case "settle":
-        return this.slots.settle(command, action, execute);
-      default:
-        return execute().applied;
+    if (action.kind === "settle") {
+      await this.slots.prepareSettlement(command, action);
     }
+    const chargeId = action.kind === "charge" && chargedThere === undefined ? action.id : undefined;
+    const peers = chargeId === undefined ? [] : this.mover.listChargePeers(command, asked);
+    const { charged = chargedThere, error } =
+      peers.length > 0 ? await this.mover.findCharge(command, peers, chargeId as string) : {};
+
+    // Another deployment may have taken the account during those waits.
+    if (error !== undefined || (mustRecall() && !(await recall()))) {
+      return { error: "peer-unreachable" };
+    }
+    if (action.kind === "acquire") {
+      const execute = (poll: CommandAction, now: EpochMs): Execution =>
+        this.#execute({ ...command, action: poll }, now);
+      return this.slots.acquire(action, execute, recall);
+    }
+    return this.#execute(command, epochMs(Date.now()), findings, charged).applied;
   }
 
   #checkUsagePlugin(action: CommandAction): void {
@@ -113,10 +162,10 @@ export class OwnerCommands {
   }
 
   /** Changes the account, and the rows that are stored beside it, in one write. */
-  #execute(received: Command, now: EpochMs, findings?: SurveyFindings): Execution {
+  #execute(received: Command, now: EpochMs, findings?: SurveyFindings, chargedElsewhere?: number): Execution {
     const { kv } = this.#ctx.storage;
     const name = getAccountName(received);
-    const command = markDuplicateCharge(kv, received, now);
+    const command = markDuplicateCharge(kv, received, now, chargedElsewhere);
     if ("error" in command) {
       return { reply: command, applied: Promise.resolve(command) };
     }
@@ -125,13 +174,16 @@ export class OwnerCommands {
     // then replace its row.
     this.#store.load([command]);
     const { accounts, extended, readRow } = this.#store;
+    const { describe, namesPeers } = getTraits(command.action);
+    const peers = namesPeers ? accounts.get(name)?.peers : undefined;
     const { reply: executed, ...effects } = (extended ?? accounts).executeCommand(command, now);
     const account = accounts.get(name);
     const counted = findings
       ? addFindings(executed, command, { account, row: readRow(name) }, findings, now)
       : executed;
-    const { describe } = getTraits(command.action);
-    const reply = describe && "result" in counted ? { ...counted, ...describe(account, now) } : counted;
+    const charged =
+      command.findsCharge === undefined ? undefined : findCharge(kv, name, command.findsCharge, now);
+    const reply = "result" in counted ? { ...counted, ...describe?.(account, now), peers, charged } : counted;
 
     const keyExpiresAt = "result" in reply ? storeChargeKey(kv, command, now) : undefined;
     if (getCommandName(command.action) === "forget") {

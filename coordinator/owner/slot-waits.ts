@@ -40,23 +40,22 @@ export class SlotWaits {
     this.#waiters.get(ticket)?.("granted");
   }
 
-  /** Executes a settlement, which also ends a wait for its ticket. */
-  async settle(
+  /** Call this before a settlement. It also ends a wait for the ticket. */
+  async prepareSettlement(
     { rule }: Command,
-    action: ActionByKind<"settle">,
-    execute: () => Execution,
-  ): Promise<CommandReply> {
-    if (action.cost !== 0 && rule.atOnce !== true) {
-      await waitForClock(action.sentAt);
+    { cost, sentAt, ticket }: ActionByKind<"settle">,
+  ): Promise<void> {
+    if (cost !== 0 && rule.atOnce !== true) {
+      await waitForClock(sentAt);
     }
-    this.#waiters.get(action.ticket)?.("settled");
-    return execute().applied;
+    this.#waiters.get(ticket)?.("settled");
   }
 
   /** Waits until the caller gets a slot, its wait time runs out, or its ticket is settled. */
   async acquire(
     action: ActionByKind<"acquire">,
     execute: (poll: ActionByKind<"acquire">, now: EpochMs) => Execution,
+    recall: () => Promise<unknown>,
   ): Promise<CommandReply> {
     // Read the clock once, because `getCallWait` needs the exact time of the decision. In local workerd, the clock may
     // advance between two reads.
@@ -81,6 +80,8 @@ export class SlotWaits {
       return reply;
     }
 
+    // The account may have left during the wait.
+    await recall();
     const now = epochMs(Date.now());
     const poll = buildFinalPoll(action, between(since, now));
     // A caller that confirms its slot polls by itself, except at the end of its wait, when it would not poll again.

@@ -1,8 +1,15 @@
 /** Selects the groups from which a rule's clients bring their entries. `docs/contributing/entries.md` has the design. */
-import { getSecretId, KeyHasher } from "../keys/key.ts";
-import { HASH_ID_DIGITS, type ListedGroup, type RuleUse } from "../protocol/groups.ts";
+import { getSecretId, KeyHasher, type KeyMessage } from "../keys/key.ts";
+import {
+  HASH_ID_DIGITS,
+  hasGroup,
+  type ListedGroup,
+  RETAINED_WINDOWS,
+  type RuleUse,
+} from "../protocol/groups.ts";
+import { getLocalAllowance } from "../rules/bounds/bound.ts";
 import { canHaveCredits } from "../rules/costs/credits.ts";
-import type { RuleIds } from "../rules/ids/rule-ids.ts";
+import { getPlanKey, hashShape, type RuleIds } from "../rules/ids/rule-ids.ts";
 import { hashVersion } from "../rules/ids/rule-versions.ts";
 import type { Rule } from "../rules/rule.ts";
 import { getNominalWindow } from "./override-rate.ts";
@@ -21,8 +28,16 @@ export interface EarlierGroup {
   readonly keyId: string | undefined;
   /** True if the hub's list has clients of this group, or may have. */
   readonly isListed: boolean;
-  /** False for a group that may belong to a plan. Its top-ups were also bought for the rule's other counters. */
-  readonly isBase: boolean;
+  /**
+   * What the group is to one of a rule's counters:
+   * - `counterpart`: the same counter under another id or secret. Its accounts move.
+   * - `base`: for a plan with its own counter, the rule's counter. A plan that is added later copies its bans and overrides.
+   * - `orphan`: for the rule's counter, a plan that no longer has its own. It hands over its bans, overrides and credits.
+   * - `foreign`: its keys were formed in another way, so only an erasure reaches it.
+   */
+  readonly role: "counterpart" | "base" | "orphan" | "foreign";
+  /** True if an equal key may stand for another network of IPv6 clients. */
+  readonly skipsIPv6: boolean;
   /** Another version may use the group until this time. It is 0 if no hub knows of a use. */
   readonly usedUntil: number;
   /** From this time on, the group has been unused for a day. */
@@ -54,7 +69,16 @@ export const getKeyId = ({ key, ipv4Prefix, ipv6Prefix, atOnce }: Rule): string 
 const hasSameKeys = (keyId: string, rule: Rule): boolean =>
   keyId.slice(0, -1) === getKeyId(rule).slice(0, -1);
 
-/** True if counts under this rule follow a client to a new secret. */
+const differsInIPv6Prefix = (keyId: string, rule: Rule): boolean =>
+  Array.from({ length: 129 }).some((_, ipv6Prefix) => hasSameKeys(keyId, { ...rule, ipv6Prefix }));
+
+const hasIPv6 = (key: KeyMessage): boolean =>
+  typeof key === "string" ? /ip=.*:/.test(key) : key.bytes === 8;
+
+export const appliesToKey = ({ skipsIPv6 }: EarlierGroup, key: KeyMessage): boolean =>
+  !skipsIPv6 || !hasIPv6(key);
+
+/** True if isolates look for a client's count under this rule at its earlier address. */
 export const hasLongWindow = (rule: Rule): boolean =>
   rule.atOnce !== true && getNominalWindow(rule.calendar, rule.window) >= DAY_MS;
 
@@ -99,25 +123,39 @@ export function createOwnershipCheck(
     if (counters.some((counter) => counter.version === version)) {
       return true;
     }
+    // Calls that have passed the window which the rule has now were counted under a name such as `api.1h`.
+    if (rule?.startsWith(`${name}.`) && version === ids.deriveId(rule, hashShape(counters[0]))) {
+      return !listWorkerRules().some((other) => other.version === version);
+    }
     const pinnedBy = findPin(version);
     const hasName = pinnedBy === undefined ? rule === name || isFormerName(rule) : pinnedBy === name;
     return hasName && !listWorkerRules().some((other) => other.version === version);
   };
 }
 
-/** @param counters the rule, and its plans that have their own counters */
+/** The id of a plan's own counter under one id of its rule. */
+const getPlanVersion = (version: string, plan: Rule): string => hashVersion(`${version}.${getPlanKey(plan)}`);
+
+/**
+ * Returns the earlier groups of one of a rule's counters.
+ * @param counters the rule, and its plans that have their own counters
+ */
 export function selectEarlierGroups(
+  own: Rule,
   counters: readonly [Rule, ...Rule[]],
   sources: GroupSources,
   now: number,
 ): readonly EarlierGroup[] {
-  const [base] = counters;
+  const [base, ...plans] = counters;
   const { secrets, isAssumed } = sources;
   const belongs = createOwnershipCheck(counters, sources);
   const groups = sources.groups.filter((group) => !group.isNetwork && belongs(group));
   const uses = sources.uses.filter((use) => use.rule === "" || belongs(use));
-  const ownVersions = counters.map(({ version }) => version);
-  const versions = new Set([...ownVersions, ...[...groups, ...uses].flatMap(({ version }) => version || [])]);
+  const roles = assignRoles(own, base, plans, groups, uses);
+
+  // An exact quota also depends on a debt, a billing day or a limit from code, which last as long as the account.
+  const isExactQuota = own.calendar !== undefined && getLocalAllowance(own) === 0;
+  const lookupWindows = isExactQuota ? RETAINED_WINDOWS : 1;
 
   return secrets.flatMap((secret) => {
     const secretId = getSecretId(secret);
@@ -126,29 +164,33 @@ export function selectEarlierGroups(
     const others = underSecret.filter(({ version }) => !isCurrent || version !== base.version);
 
     // Hubs in other regions need time to report their uses, so no group is idle in the first day.
-    const own = uses.find((use) => use.version === base.version && use.secretId === getSecretId(secrets[0]));
+    const ownUse = uses.find(
+      (use) => use.version === base.version && use.secretId === getSecretId(secrets[0]),
+    );
     const usedUntil = getLastUse(others, now);
-    const idleAt = Math.max(own?.since ?? Number.POSITIVE_INFINITY, usedUntil) + DAY_MS;
+    const idleAt = Math.max(ownUse?.since ?? Number.POSITIVE_INFINITY, usedUntil) + DAY_MS;
 
-    return [...versions].flatMap((version): EarlierGroup[] => {
-      const counter = counters.find((rule) => rule.version === version);
-      if (isCurrent && counter !== undefined) {
+    return [...roles].flatMap(([version, { role, ruleVersion }]): EarlierGroup[] => {
+      if (isCurrent && version === own.version) {
         return [];
       }
 
       const hasher = new KeyHasher(secret, version);
       const hashId = getHashId(hasher);
       const listed = groups.find((group) => group.version === version && (group.hashId ?? hashId) === hashId);
-      // The use of a rule also stands for the counters of its plans.
-      const used = others.filter((use) =>
-        counter === undefined ? use.version === version : use.version === "" || use.version === base.version,
-      );
-      const named = uses.find((use) => use.version === version);
-      const keyId = counter ? getKeyId(counter) : (listed?.keyId ?? named?.keyId);
-      if ((listed === undefined && used.length === 0) || (keyId !== undefined && !hasSameKeys(keyId, base))) {
+      const isUsed = (use: RuleUse): boolean =>
+        use.version === ""
+          ? ruleVersion === base.version
+          : use.version === version || hasGroup(use, { version, hashId });
+      const used = role === "counterpart" ? others.filter(isUsed) : [];
+      if (listed === undefined && used.length === 0) {
         return [];
       }
 
+      const counter = counters.find((rule) => rule.version === version);
+      const named = uses.find((use) => use.version === ruleVersion);
+      const keyId = counter ? getKeyId(counter) : (listed?.keyId ?? named?.keyId);
+      const hasOtherKeys = keyId !== undefined && !hasSameKeys(keyId, base);
       const windowMs = counter?.window ?? named?.unlistedMs ?? base.window;
       return [
         {
@@ -159,14 +201,46 @@ export function selectEarlierGroups(
           secret,
           keyId,
           isListed: listed !== undefined || isAssumed,
-          isBase: named !== undefined || versions.size === counters.length + 1,
+          role: hasOtherKeys && !differsInIPv6Prefix(keyId, base) ? "foreign" : role,
+          skipsIPv6: hasOtherKeys,
           usedUntil,
           idleAt,
-          unlistedUntil: used.length > 0 ? getLastUse(used, now) + windowMs : 0,
+          unlistedUntil: used.length > 0 ? getLastUse(used, now) + lookupWindows * windowMs : 0,
         },
       ];
     });
   });
+}
+
+/** Returns the ids that concern one counter. `ruleVersion` is the id that the rule itself had beside each. */
+function assignRoles(
+  own: Rule,
+  base: Rule,
+  plans: readonly Rule[],
+  groups: readonly ListedGroup[],
+  uses: readonly RuleUse[],
+): Map<string, { readonly role: EarlierGroup["role"]; readonly ruleVersion: string }> {
+  const known = new Set([base, ...groups, ...uses].flatMap(({ version }) => version || []));
+  const planVersions = new Set(
+    plans.flatMap((plan) => [plan.version, ...[...known].map((id) => getPlanVersion(id, plan))]),
+  );
+  const isOrphan = (version: string): boolean =>
+    version !== base.version &&
+    !uses.some((use) => use.version === version) &&
+    groups.some((group) => group.version === version && uses.some((use) => hasGroup(use, group)));
+
+  const roles: ReturnType<typeof assignRoles> = new Map([
+    [own.version, { role: "counterpart", ruleVersion: base.version }],
+  ]);
+  for (const version of known.difference(planVersions)) {
+    if (own.version === base.version) {
+      roles.set(version, { role: isOrphan(version) ? "orphan" : "counterpart", ruleVersion: version });
+    } else if (!isOrphan(version)) {
+      roles.set(version, { role: "base", ruleVersion: version });
+      roles.set(getPlanVersion(version, own), { role: "counterpart", ruleVersion: version });
+    }
+  }
+  return roles;
 }
 
 const getLastUse = (uses: readonly RuleUse[], now: number): number =>

@@ -3,7 +3,7 @@
  * so it costs no writes and no calls. Once it has several, the hubs tell each other until when each is in use.
  */
 import { IDEMPOTENCY_TTL } from "../protocol/commands.ts";
-import { hasGroup, type ListedGroup, type RuleUse } from "../protocol/groups.ts";
+import { hasGroup, type ListedGroup, RETAINED_WINDOWS, type RuleUse } from "../protocol/groups.ts";
 
 /** A connection marks its rules as used for this long, which bounds the writes. */
 export const USE_INTERVAL_MS = 6 * 3_600_000;
@@ -27,21 +27,27 @@ function isContested(use: RuleUse, uses: readonly RuleUse[], groups: readonly Li
   return use.rule === "" || uses.some((other) => areRivals(use, other)) || groups.some(isOtherGroup);
 }
 
-/** A use is needed while its counts, top-ups and idempotency keys last, and while it says how a group's keys are formed. */
+/**
+ * A use is needed while its accounts and idempotency keys last, and while it says how a group's keys are formed. After a rename,
+ * it is also the only record that the groups under its name belong to the rule that has its id now.
+ */
 function isNeeded(
   use: RuleUse,
   uses: readonly RuleUse[],
   groups: readonly ListedGroup[],
   now: number,
 ): boolean {
-  const windows = (use.rule === "" ? uses : [use]).map(({ unlistedMs }) => unlistedMs);
+  const windows = (use.rule === "" ? uses : [use]).map(({ unlistedMs }) => RETAINED_WINDOWS * unlistedMs);
   if ((use.usedUntil ?? now) + Math.max(IDEMPOTENCY_TTL, ...windows) > now) {
     return true;
   }
 
   const isLastOfId = uses.findLast(({ version }) => version === use.version) === use;
+  const isRenamed = uses.some(({ rule, version }) => version === use.version && rule !== use.rule);
   return groups.some(
-    (group) => !group.isNetwork && (hasGroup(use, group) || (isLastOfId && group.version === use.version)),
+    (group) =>
+      (isRenamed && group.rule === use.rule) ||
+      (!group.isNetwork && (hasGroup(use, group) || (isLastOfId && group.version === use.version))),
   );
 }
 

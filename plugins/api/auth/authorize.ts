@@ -1,6 +1,7 @@
 /** Decides what an authenticated caller may do. Each check throws `Forbidden` before anything is counted or changed. */
 import { quote } from "../../../shared/quote.ts";
 import { isTable } from "../../../shared/rules/parsing/rule-schema.ts";
+import { findEditedRule } from "../../../worker/operations/commands/earlier-entries.ts";
 import { parseSettlement } from "../../../worker/remote/limit-request.ts";
 import type { ApiCall } from "../api-call.ts";
 import { PERMITTED_TOKENS, type Permission, type TokenKind } from "./permissions.ts";
@@ -34,13 +35,13 @@ export function authorizeCounting(call: ApiCall, input: unknown): unknown {
 }
 
 /** Checks the rules that a receipt belongs to, and returns the input. */
-export function authorizeSettlement(call: ApiCall, input: unknown): unknown {
+export async function authorizeSettlement(call: ApiCall, input: unknown): Promise<unknown> {
   if (call.token !== "COUNT_TOKEN") {
     return input;
   }
   for (const { receipt } of parseSettlement(input)) {
     const [version = ""] = receipt.split(".");
-    const rule = call.api.rules.findByVersion(version);
+    const rule = call.api.rules.findByVersion(version) ?? (await findEditedRule(call.api.scope, version));
     if (rule !== undefined) {
       authorizeRule(call, rule.name);
     }

@@ -3,6 +3,7 @@
 import { getHub } from "../../../platform/hub.ts";
 import { REGIONS } from "../../../shared/places/region.ts";
 import { encodeAnnouncements } from "../../../shared/protocol/announcements.ts";
+import type { CommandAction } from "../../../shared/protocol/commands.ts";
 import type { Announcement } from "../../../shared/protocol/messages.ts";
 import { quote } from "../../../shared/quote.ts";
 import { type EpochMs, NEVER } from "../../../shared/time.ts";
@@ -83,11 +84,11 @@ export async function runJobs(
       // An owner announces a removal itself.
       const isRemoval = !("until" in action);
       const options = isRemoval ? FEW_RETRIES : { ...FEW_RETRIES, returnsNews: true as const };
-      const send = () => callOwner(importer.env, rule, key, action, undefined, options);
+      const send = (sent: CommandAction) => callOwner(importer.env, rule, key, sent, undefined, options);
 
       // Of an imported ban and one in an earlier group, the longer one applies anyway. A moved one must stop waiting there.
       const { result, news = [] } = await (action.kind === "block" && !isMoved
-        ? send()
+        ? send(action)
         : sendToAllGroups(importer, client, action, send));
       announcements.push(...news);
       if (isRemoval && result.found) {

@@ -40,6 +40,11 @@ export class FairClaims {
     this.#seed = seed | 0;
   }
 
+  /** Takes a token for work that can wait. Half of the budget stays for claims. */
+  takeSpare(now: EpochMs): boolean {
+    return this.#budget.available(now) > CLAIMS_BURST / 2 && this.#budget.take(now);
+  }
+
   /**
    * Takes a token to claim a client of a rule. Returns false if none is available to it.
    * @param network a hash of the request's source network, or `undefined` if that is unknown

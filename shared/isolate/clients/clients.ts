@@ -393,6 +393,15 @@ export class ClientStore {
     return this.#claims.take(this.rules.indexOf(rule), this.hashNetwork(keyAndCost), now);
   }
 
+  /** Like `tryFirstCall`, for the owner of a client's earlier address. A client whose own owner has been called needs no token. */
+  tryLookup(index: number, key: KeyMessage, now: EpochMs): boolean {
+    if (this.localLimits[index]?.mustAskOwner || this.#claims.takeSpare(now)) {
+      return true;
+    }
+    const client = this.findRecord((this.hashers[index] as KeyHasher).hash(key));
+    return client !== undefined && hasCalledOwner(client);
+  }
+
   /** Returns a hash of the request's source network, or `undefined` if that is unknown. */
   hashNetwork(keyAndCost: KeyAndCost): number | undefined {
     const [network, hasher] = [keyAndCost.getNetwork?.(), this.hashers[0] as KeyHasher];

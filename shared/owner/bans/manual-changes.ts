@@ -20,6 +20,8 @@ export function forgetClient(account: Account, now: EpochMs): void {
   account.idempotency = undefined;
   account.notes = undefined;
   account.peers = undefined;
+  account.away = undefined;
+  account.parcel = undefined;
   account.carried = undefined;
 }
 

@@ -199,7 +199,7 @@ export function applyRefund(account: Account, cost: number, now: EpochMs, charge
  * just reported, so a cost that is still missing was allowed by an isolate that never will. If one does
  * report, its `spent` total prevents a second charge.
  */
-function chargeUnreported(account: Account, cost: number, now: EpochMs): void {
+export function chargeUnreported(account: Account, cost: number, now: EpochMs): void {
   // Concurrency slots are never charged.
   if (account.policy.atOnce === true) {
     return;

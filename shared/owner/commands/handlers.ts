@@ -3,13 +3,7 @@
 import { scaleOverride } from "../../entries/override-rate.ts";
 import { FOREVER } from "../../forever.ts";
 import type { CommandResult } from "../../protocol/command-result.ts";
-import type {
-  ActionByKind,
-  Adjustment,
-  Command,
-  CommandRefusal,
-  EntryAction,
-} from "../../protocol/commands.ts";
+import type { ActionByKind, Adjustment, Command, CommandRefusal } from "../../protocol/commands.ts";
 import { getEntryId } from "../../protocol/entries.ts";
 import { getMaxLimit } from "../../rules/bounds/capacity.ts";
 import type { DurationMs } from "../../time.ts";
@@ -20,7 +14,6 @@ import { inspectAccount, peek } from "../account-status.ts";
 import type { AnnouncementTriggers } from "../announcements.ts";
 import { applyBan, applyOverride, forgetClient, liftBans, resetAccount } from "../bans/manual-changes.ts";
 import { applyTransferStep } from "../credits/transfer.ts";
-import { applyEntryAction } from "../entries/entry-actions.ts";
 import { deleteNote } from "../entries/notes.ts";
 import { acquireSlot, type QueueOutcome, refundLostSlot, settleSlot } from "../queue/queue-commands.ts";
 import { noteAnchor } from "../quota/anchor.ts";
@@ -252,23 +245,6 @@ export function handleTransfer(
     return refuse(error);
   }
   return commitChange(account, command, { command: "other" }, () => inspectAccount(account, now), now);
-}
-
-export function handleEntryAction(
-  account: Account,
-  command: Command,
-  action: EntryAction,
-  now: EpochMs,
-): CommandOutcome {
-  beginChange(account, keepLimitAndAnchor(command), now);
-  const effect = applyEntryAction(account, action, now);
-  const buildResult = () => ({ ...inspectAccount(account, now), found: effect !== "none" });
-  if (effect === "none") {
-    return replyUnchanged(buildResult());
-  }
-  return effect === "stored"
-    ? confirmUnchanged(buildResult())
-    : commitChange(account, command, { command: effect }, buildResult, now);
 }
 
 export function handleAdjustment(

@@ -85,7 +85,8 @@ export function commitChange(
   account.version += 1;
   account.commandedAt = now;
   // Under a limit of 0 even an erased client is over its limit, and hubs would list it until the window ends.
-  const until = isErasure ? NEVER : undefined;
+  // The same holds for an address that the client's credits have left.
+  const until = isErasure || account.away !== undefined ? NEVER : undefined;
   const announced = triggers === undefined ? undefined : announceIfNeeded(account, triggers, now, until);
   const result = buildResult();
   // Pending lease requests may now fit, or can now be rejected.

@@ -9,13 +9,15 @@ import {
   type Adjustment,
   type Command,
   type CommandAction,
-  type CommandReply,
   isCreditMark,
+  type ResultReply,
 } from "../../protocol/commands.ts";
 import type { EpochMs } from "../../time.ts";
 import type { Account } from "../account.ts";
+import { inspectAccount } from "../account-status.ts";
 import { getTransferStatus } from "../credits/transfer.ts";
-import { describeEntries } from "../entries/share.ts";
+import { describeEntries } from "../entries/copies.ts";
+import * as moves from "../entries/handlers.ts";
 import * as handlers from "./handlers.ts";
 import {
   type RetryHandler,
@@ -28,7 +30,7 @@ import {
   retrySettle,
   retryUnban,
 } from "./retries.ts";
-import type { CommandOutcome } from "./steps.ts";
+import { type CommandOutcome, replyUnchanged } from "./steps.ts";
 
 export interface CommandTraits<Action = CommandAction> {
   readonly handle: (account: Account, command: Command, action: Action, now: EpochMs) => CommandOutcome;
@@ -43,6 +45,13 @@ export interface CommandTraits<Action = CommandAction> {
    * if the owner knows less usage than the command refunds.
    */
   readonly survey: "none" | "ordinary" | "passive" | "for-refund";
+  /**
+   * Whether an account that has moved away is fetched back first (`coordinator/owner/mover.ts`). If it is unreachable, a
+   * command that only `prefers` it is executed on what has remained.
+   */
+  readonly account: "requires" | "prefers" | "ignores";
+  /** The reply names the client's other addresses, because their copies have to reflect the change. */
+  readonly namesPeers: boolean;
   /** Its announcements ask every isolate to return its lease. */
   readonly recallsLeases: boolean;
   /**
@@ -58,7 +67,7 @@ export interface CommandTraits<Action = CommandAction> {
   readonly describe: ((account: Account | undefined, now: EpochMs) => ReplyFields) | null;
 }
 
-type ReplyFields = Omit<Extract<CommandReply, { readonly result: unknown }>, "result">;
+type ReplyFields = Omit<ResultReply, "result">;
 
 /** The action of each command. Some kinds of action stand for several commands, which `getCommandName` tells apart. */
 type Actions = { readonly [Kind in Exclude<CommandAction["kind"], "adjust">]: ActionByKind<Kind> } & {
@@ -69,6 +78,7 @@ type Actions = { readonly [Kind in Exclude<CommandAction["kind"], "adjust">]: Ac
   readonly inspect: ActionByKind<"peek">;
   readonly "inspect-transfer": ActionByKind<"peek">;
   readonly forget: ActionByKind<"reset">;
+  readonly "replace-ban": ActionByKind<"block">;
   readonly "remove-override": ActionByKind<"override">;
 };
 
@@ -78,6 +88,8 @@ export function getCommandName(action: CommandAction): keyof Actions {
       return action.forTransfer ? "inspect-transfer" : action.cost === undefined ? "inspect" : "peek";
     case "reset":
       return action.forget ? "forget" : "reset";
+    case "block":
+      return action.keepsLonger ? "block" : "replace-ban";
     case "override":
       return action.limit === null ? "remove-override" : "override";
     case "adjust":
@@ -104,6 +116,8 @@ const CHANGE = {
   needsDeduplication: false,
   withoutAccount: "creates",
   survey: "none",
+  account: "requires",
+  namesPeers: false,
   recallsLeases: false,
   lists: "none",
   awaitsDelivery: true,
@@ -135,20 +149,37 @@ const ADJUSTMENT = {
 } as const;
 const REFUND = { ...ADJUSTMENT, retry: retryRefund, survey: "for-refund" } as const;
 const CREDITS = { ...ADJUSTMENT, lists: "sets" } as const;
-const ENTRIES = {
+const BAN = {
   ...CHANGE,
-  handle: handlers.handleEntryAction,
+  handle: handlers.handleBlock,
+  retry: retryBlock,
+  lists: "sets",
+  awaitsDelivery: false,
+} as const;
+const OVERRIDE = { ...CHANGE, handle: handlers.handleOverride, namesPeers: true, lists: "sets" } as const;
+/** These can be repeated at any time. */
+const MOVE = {
+  ...CHANGE,
+  retry: null,
   withoutAccount: {},
+  account: "ignores",
   lists: "changes",
+  awaitsDelivery: false,
 } as const;
 
 const COMMANDS: { readonly [Name in keyof Actions]: CommandTraits<Actions[Name]> } = {
   peek: { ...READ, survey: "ordinary" },
   inspect: { ...READ, survey: "passive" },
-  "inspect-transfer": { ...READ, survey: "passive", describe: describeTransfer },
+  "inspect-transfer": { ...READ, survey: "passive", account: "ignores", describe: describeTransfer },
 
   // A ticket has one slot, so a repeated `acquire` needs no record.
-  acquire: { ...CHANGE, handle: handlers.handleAcquire, retry: null, awaitsDelivery: false },
+  acquire: {
+    ...CHANGE,
+    handle: handlers.handleAcquire,
+    retry: null,
+    account: "prefers",
+    awaitsDelivery: false,
+  },
   settle: {
     ...CHANGE,
     handle: handlers.handleSettle,
@@ -160,19 +191,28 @@ const COMMANDS: { readonly [Name in keyof Actions]: CommandTraits<Actions[Name]>
   charge: { ...CHANGE, handle: handlers.handleCharge, retry: retryCharge, needsDeduplication: true },
 
   reset: { ...RESET, handle: handlers.handleReset, survey: "ordinary" },
-  forget: { ...RESET, handle: handlers.handleForget, withoutAccount: NOT_FOUND, survey: "ordinary" },
-  unblock: { ...RESET, handle: handlers.handleUnblock },
+  forget: {
+    ...RESET,
+    handle: handlers.handleForget,
+    withoutAccount: NOT_FOUND,
+    survey: "ordinary",
+    account: "ignores",
+    namesPeers: true,
+  },
+  unblock: { ...RESET, handle: handlers.handleUnblock, namesPeers: true },
   unban: {
     ...RESET,
     handle: handlers.handleUnban,
     retry: retryUnban,
+    namesPeers: true,
     needsDeduplication: false,
     withoutAccount: NOT_FOUND,
   },
   // The owner already rejects any lease request that arrives before the announcement of a ban.
-  block: { ...CHANGE, handle: handlers.handleBlock, retry: retryBlock, lists: "sets", awaitsDelivery: false },
-  override: { ...CHANGE, handle: handlers.handleOverride, lists: "sets" },
-  "remove-override": { ...CHANGE, handle: handlers.handleOverride, withoutAccount: NOT_FOUND, lists: "sets" },
+  block: { ...BAN, account: "prefers" },
+  "replace-ban": { ...BAN, namesPeers: true },
+  override: OVERRIDE,
+  "remove-override": { ...OVERRIDE, withoutAccount: NOT_FOUND },
 
   refund: { ...REFUND, handle: handlers.handleRefund, withoutAccount: NOT_FOUND },
   "refund-once": REFUND,
@@ -183,12 +223,30 @@ const COMMANDS: { readonly [Name in keyof Actions]: CommandTraits<Actions[Name]>
   "remove-credits": CREDITS,
   "import-credits": CREDITS,
   "mark-credits": { ...CREDITS, survey: "none", awaitsDelivery: false },
-  transfer: { ...CHANGE, handle: handlers.handleTransfer, lists: "sets", describe: describeTransfer },
+  transfer: {
+    ...CHANGE,
+    handle: handlers.handleTransfer,
+    account: "ignores",
+    lists: "sets",
+    describe: describeTransfer,
+  },
 
-  share: { ...ENTRIES, describe: describeShared },
-  adopt: { ...ENTRIES, withoutAccount: "creates", awaitsDelivery: false, describe: describeShared },
-  "hand-over": ENTRIES,
-  mirror: ENTRIES,
+  gather: { ...READ, handle: (account, _, __, now) => replyUnchanged(inspectAccount(account, now)) },
+  depart: { ...MOVE, handle: moves.handleDepart },
+  arrive: { ...MOVE, handle: moves.handleArrive, withoutAccount: "creates" },
+  "confirm-move": { ...MOVE, handle: moves.handleConfirmMove },
+  stay: { ...MOVE, handle: moves.handleStay },
+
+  share: { ...MOVE, handle: moves.handleShare, describe: describeShared },
+  adopt: {
+    ...MOVE,
+    handle: moves.handleAdopt,
+    withoutAccount: "creates",
+    account: "prefers",
+    describe: describeShared,
+  },
+  "hand-over": { ...MOVE, handle: moves.handleHandOver },
+  mirror: { ...MOVE, handle: moves.handleMirror, awaitsDelivery: true },
 };
 
 export const getTraits = (action: CommandAction): CommandTraits =>

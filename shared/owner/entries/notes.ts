@@ -1,4 +1,7 @@
-/** What an account remembers about the entries that it has shared or adopted. */
+/**
+ * What an address remembers about its exchanges with its peers. Apart from `ARRIVED`, these are the notes that version 0.11.0
+ * reads and writes when it copies an account. They keep either version from adding what the other has added.
+ */
 import { IDEMPOTENCY_TTL } from "../../protocol/commands.ts";
 import { after, type EpochMs } from "../../time.ts";
 import type { Account, StoredRecord } from "../account.ts";
@@ -11,6 +14,9 @@ export const ADOPTED_TOP_UP = "adopted-top-up";
 export const ADOPTED_SUM = "adopted-sum";
 /** The highest count of another account that has been merged into this one. */
 export const ADOPTED_COUNT = "adopted-count";
+
+/** The latest parcel from one address. Its amount is the time of the departure. */
+export const ARRIVED = "adopted-parcel";
 
 const listAll = ({ notes = [] }: Account, now: EpochMs): StoredRecord[] =>
   notes.filter(([, , , until]) => until > now);

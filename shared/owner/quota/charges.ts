@@ -1,6 +1,7 @@
 /** Charges usage to an account's log, including the leases and reservations that expire without a report. */
 
 import { ALGORITHMS } from "../../algorithms/table.ts";
+import { LIMIT_MAX } from "../../rules/parsing/rule-schema.ts";
 import type { Spending } from "../../spending.ts";
 import type { EpochMs } from "../../time.ts";
 import { durationMs } from "../../time.ts";
@@ -25,6 +26,9 @@ export function chargeAccount(account: Account, spending: Spending, now: EpochMs
   backdateWindow(account, spending.at, now);
   const quota = getQuota(account);
   account.grantRun = undefined;
+  if (account.away !== undefined) {
+    account.away = { ...account.away, added: Math.min(LIMIT_MAX, account.away.added + spending.cost) };
+  }
   const { slots } = account;
   const { add } = getAlgorithm(quota);
   if ((carries ?? quota.keepsDebt) && ALGORITHMS[quota.algorithm].refillsEvenly) {

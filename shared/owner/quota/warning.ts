@@ -84,7 +84,8 @@ export function takeDueWarnings(
 ): readonly QuotaWarning[] {
   const { policy, key, label = key, leases, setCount } = account;
   account.warningCheckAt = NEVER;
-  if (policy.warnAt === undefined) {
+  // The credits and top-ups of an account that has left are missing here, so its quota would seem used up.
+  if (policy.warnAt === undefined || account.away?.isNeeded) {
     return NO_WARNINGS;
   }
 

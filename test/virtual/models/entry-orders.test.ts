@@ -1,22 +1,31 @@
-/** Checks the steps by which entries follow a client, in every order and with a failure at each call. */
-import { expect, it } from "vitest";
+/** Checks the steps by which an account moves, in every order and with a failure at each call. */
+import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { FOREVER } from "../../../shared/forever.ts";
 import { sumLots } from "../../../shared/owner/credits/balance.ts";
+import { listHeldCredits } from "../../../shared/owner/credits/holds.ts";
 import type { CommandAction } from "../../../shared/protocol/commands.ts";
-import type { AccountAddress } from "../../../shared/protocol/entries.ts";
+import type { Place } from "../../../shared/protocol/move.ts";
 import { parseRuleTable } from "../../../shared/rules/rule.ts";
-import { epochMs } from "../../../shared/time.ts";
-import { mirrorFrom } from "../../../worker/engine/entries/entry-commands.ts";
-import { followClient } from "../../../worker/engine/entries/follow-client.ts";
-import { explore, NOW, type Open, type Owners, type World } from "./orders/explore.ts";
+import { durationMs, epochMs } from "../../../shared/time.ts";
+import { mirrorFrom } from "../../../worker/engine/entries/copy-entries.ts";
+import { type Connection, explore, NOW, type Owners, type World } from "./orders/explore.ts";
+
+beforeAll(() => void vi.useFakeTimers({ now: NOW, toFake: ["Date", "setTimeout", "clearTimeout"] }));
+afterAll(() => void vi.useRealTimers());
 
 const rules = ["day", "week", "month"].flatMap(
   (window) => parseRuleTable({ api: { limit: 100, window } }).rules,
 );
-const addresses = rules.map(({ version }, index) => ({ version, owners: 0, hash: `${index}`.repeat(32) }));
-const [A, B, C] = addresses as [AccountAddress, AccountAddress, AccountAddress];
-/** The rule of A under another secret. */
-const A2 = { ...A, hash: "a".repeat(32) };
+const toPlace = (version: string, digit: number | string): Place => ({
+  version,
+  owners: 0,
+  hash: `${digit}`.repeat(32),
+  hashId: `${digit}`,
+});
+const [A, B, C] = rules.map(({ version }, index) => toPlace(version, index)) as [Place, Place, Place];
+/** The rule of A under two other secrets. */
+const [A2, A3] = [toPlace(A.version, "a"), toPlace(A.version, "b")];
+const addresses = [A, B, C, A2, A3];
 
 const stamp = (at: number) => ({ by: "code", at, hashId: "any", owners: 0 });
 const ban = (until: number, at: number) =>
@@ -25,135 +34,143 @@ const override = (limit: number, at: number) =>
   ({ kind: "override", limit, until: FOREVER, stamp: stamp(at) }) as const;
 const buy = (amount: number, at: number) =>
   ({ kind: "adjust", type: "add-credits", amount, stamp: stamp(at) }) as const;
+const topUp = (amount: number) =>
+  ({ kind: "adjust", type: "top-up", amount, id: `${amount}`.repeat(16) }) as const;
+const charge = (amount: number) => ({ kind: "charge", amount }) as const;
+const ticket = "7".repeat(16);
+const [none, hour] = [durationMs(0), durationMs(3_600_000)];
+const reserve = (cost: number) =>
+  ({ kind: "acquire", ticket, cost, waitedMs: none, waitMs: none, remainingMs: none, holdMs: hour }) as const;
 
 const follow =
-  (from: AccountAddress, to: AccountAddress, retires = false) =>
-  async (open: Open) => {
-    const target = { ...open(to), group: { hashId: to.hash, owners: 0 } };
-    const options = { source: open(from), isBase: true, retires, takesCredits: true, open };
-    await (await followClient({ ...options, targets: [target] })).finish();
-  };
+  (from: Place, to: Place, retires = false) =>
+  ({ gather }: Connection) =>
+    gather(to, [{ ...from, retires }]);
 
-/** A command of the version that uses `own`. */
+/** A command of the version that uses `own`, and that knows these other addresses. */
 const command =
-  (own: AccountAddress, other: AccountAddress, entry: "ban" | "override", action: CommandAction) =>
-  async (open: Open) => {
-    await follow(other, own)(open);
-    await open(own).call(action);
-    await mirrorFrom(open(own), entry, [other], open);
+  (own: Place, others: readonly Place[], action: CommandAction, entry?: "ban" | "override") =>
+  async ({ gather, call }: Connection) => {
+    await gather(own, others, action);
+    const open = (address: Pick<Place, "hash">) => {
+      const place = addresses.find(({ hash }) => hash === address.hash) as Place;
+      return { address: place, rule: rules[0] as never, call: (sent: CommandAction) => call(place, sent) };
+    };
+    if (entry !== undefined) {
+      await mirrorFrom(open(own), entry, [], open);
+    }
   };
 
-async function followBothWays({ open }: Owners, one: AccountAddress, other: AccountAddress) {
-  for (const step of [follow(other, one), follow(one, other), follow(other, one)]) {
-    await step(open);
+/** Returns what a version that knows all addresses finds at one of them. */
+async function inspect(owners: Owners, place: Place) {
+  const others = addresses.filter((other) => other !== place);
+  for (const other of others) {
+    await owners.connect().gather(place, [other]);
   }
+  return owners.run(place, { kind: "peek" }).result;
 }
 
-const getBans = ({ read }: Owners, ...accounts: AccountAddress[]) =>
-  accounts.map((one) => read(one).entries.ban?.until);
+const listStoredBans = ({ read }: Owners) => addresses.map((one) => read(one)?.manualBan?.until);
 
 /** Counts a transfer that is on its way, unless its destination has received it. */
 function countCredits({ read }: Owners): number {
-  const replies = addresses.map(read);
-  const received = replies.flatMap(({ transfer }) => transfer.log?.received ?? []);
-  return replies.reduce((sum, { result, transfer: { log } }) => {
-    const moving = log?.outgoing && !received.includes(log.outgoing.id) ? sumLots(log.outgoing.lots) : 0;
-    return sum + (result.credits ?? 0) + moving;
+  const accounts = addresses.flatMap((one) => read(one) ?? []);
+  const received = accounts.flatMap(({ transfers }) => transfers?.received ?? []);
+  return accounts.reduce((sum, account) => {
+    const { outgoing } = account.transfers ?? {};
+    const moving = outgoing && !received.includes(outgoing.id) ? outgoing.lots : [];
+    return sum + sumLots([...(account.credits?.lots ?? []), ...listHeldCredits(account), ...moving]);
   }, 0);
 }
 
 const WORLDS: Record<string, Omit<World, "rules" | "addresses">> = {
   "a lifted ban never returns": {
-    setUp: (owners) => owners.execute(A, ban(FOREVER, 1)),
-    processes: [command(B, A, "ban", { kind: "unban" }), follow(A, B), follow(B, A)],
-    always: (owners, [isLifted]) => isLifted && expect(getBans(owners, B)).toEqual([undefined]),
+    setUp: ({ run }) => run(A, ban(FOREVER, 1)),
+    processes: [command(B, [A], { kind: "unban" }, "ban"), follow(A, B), follow(B, A)],
     async finally(owners, [isLifted]) {
-      await followBothWays(owners, B, A);
-      const [inA, inB] = getBans(owners, A, B);
-      expect([inA, inB]).toEqual(isLifted ? [undefined, undefined] : [inB, inA]);
+      const ends = [(await inspect(owners, A)).bannedUntil, (await inspect(owners, B)).bannedUntil];
+      expect(ends).toEqual(isLifted ? [null, null] : [ends[1], ends[0]]);
     },
   },
-  "a lift that reaches only the source takes effect": {
-    setUp: (owners) => owners.execute(A, ban(FOREVER, 1)),
-    processes: [(open) => open(A).call({ kind: "unban" }), follow(A, B), follow(A, B)],
+  "a lift by a version that knows only the source takes effect": {
+    setUp: ({ run }) => run(A, ban(FOREVER, 1)),
+    processes: [command(A, [], { kind: "unban" }), follow(A, A2), follow(A, A2)],
     async finally(owners, [isLifted]) {
-      await follow(A, B)(owners.open);
-      expect(getBans(owners, B)).toEqual(isLifted ? [undefined] : getBans(owners, A));
+      expect((await inspect(owners, A2)).bannedUntil).toBe(isLifted ? null : FOREVER);
     },
   },
   "a ban outlasts the retirement of its source": {
-    setUp: (owners) => owners.execute(A, ban(FOREVER, 1)),
+    setUp: ({ run }) => run(A, ban(FOREVER, 1)),
     processes: [follow(A, B, true), follow(A, B), follow(B, A)],
-    always: (owners) => expect(getBans(owners, A, B)).toContain(FOREVER),
+    always: (owners) => expect(listStoredBans(owners)).toContain(FOREVER),
     async finally(owners) {
-      await followBothWays(owners, B, A);
-      expect(getBans(owners, A, B)).toEqual([FOREVER, FOREVER]);
+      expect([await inspect(owners, A), await inspect(owners, B)]).toMatchObject(
+        Array(2).fill({ bannedUntil: FOREVER }),
+      );
     },
   },
   "the longer of two bans reaches three groups": {
-    setUp: (owners) => [owners.execute(A, ban(FOREVER, 1)), owners.execute(B, ban(NOW + 60_000, 2))],
+    setUp: ({ run }) => [run(A, ban(FOREVER, 1)), run(B, ban(NOW + 60_000, 2))],
     processes: [follow(A, C), follow(B, C), follow(C, B)],
-    always: (owners) => expect(getBans(owners, A)).toEqual([FOREVER]),
+    always: (owners) => expect(listStoredBans(owners)).toContain(FOREVER),
     async finally(owners) {
-      await followBothWays(owners, C, A);
-      await followBothWays(owners, C, B);
-      expect(getBans(owners, A, B, C)).toEqual([FOREVER, FOREVER, FOREVER]);
+      for (const place of [C, B, A]) {
+        expect((await inspect(owners, place)).bannedUntil).toBe(FOREVER);
+      }
     },
   },
   "a new override replaces the earlier one in both groups": {
-    setUp: (owners) => owners.execute(A, override(10, 1)),
-    processes: [command(B, A, "override", override(140, 2)), follow(A, B), follow(B, A)],
+    setUp: ({ run }) => run(A, override(10, 1)),
+    processes: [command(B, [A], override(140, 2), "override"), follow(B, A)],
     async finally(owners, [isSet]) {
-      await followBothWays(owners, B, A);
-      const limits = [A, B].map((one) => owners.read(one).result.limit).join();
+      const limits = [(await inspect(owners, A)).limit, (await inspect(owners, B)).limit].join();
       expect(isSet ? ["20,140"] : ["20,140", "10,70"]).toContain(limits);
     },
   },
   "credits exist once, while both versions ask for them": {
-    setUp: (owners) => [owners.execute(A, buy(5, 1)), owners.execute(B, buy(7, 2))],
+    setUp: ({ run }) => [run(A, buy(5, 1)), run(B, buy(7, 2))],
     processes: [follow(A, B), follow(B, A)],
     always: (owners) => expect(countCredits(owners)).toBe(12),
-    async finally(owners) {
-      await follow(A, B)(owners.open);
-      expect(owners.read(B).result.credits).toBe(12);
-    },
+    finally: async (owners) => expect((await inspect(owners, B)).credits).toBe(12),
   },
   "credits exist once, while two isolates move them": {
-    setUp: (owners) => owners.execute(A, buy(5, 1)),
+    setUp: ({ run }) => run(A, buy(5, 1)),
     processes: [follow(A, B), follow(A, B, true)],
     always: (owners) => expect(countCredits(owners)).toBe(5),
-    async finally(owners) {
-      await follow(A, B)(owners.open);
-      expect(owners.read(B).result.credits).toBe(5);
-    },
+    finally: async (owners) => expect((await inspect(owners, B)).credits).toBe(5),
   },
   "credits exist once, while two later versions ask for them": {
-    setUp: (owners) => owners.execute(A, buy(5, 1)),
-    processes: [follow(A, B), follow(A, C)],
+    setUp: ({ run }) => run(A, buy(5, 1)),
+    processes: [follow(A, B), follow(A, C), follow(B, A)],
     always: (owners) => expect(countCredits(owners)).toBe(5),
-    async finally(owners) {
-      await follow(A, C)(owners.open);
-      await follow(B, C)(owners.open);
-      expect(owners.read(C).result.credits).toBe(5);
+    finally: async (owners) => expect((await inspect(owners, C)).credits).toBe(5),
+  },
+  "a settlement finds its reservation, and returns the credits that it has not used": {
+    setUp: ({ run }) => [run(A, buy(50, 1)), run(A, reserve(140))],
+    processes: [command(A, [], { kind: "settle", ticket, cost: 110 }), follow(A, B), follow(A, A2)],
+    async finally(owners, [isSettled]) {
+      expect(countCredits(owners)).toBe(isSettled ? 40 : 50);
+      expect((await inspect(owners, B)).credits).toBe(isSettled ? 40 : 10);
     },
   },
-  "a count and a top-up are adopted once": {
-    setUp: (owners) => [
-      owners.execute(A, { kind: "adjust", type: "set-count", amount: 70 }),
-      owners.execute(A, { kind: "adjust", type: "top-up", amount: 5, id: "1".repeat(16) }),
-      owners.execute(A2, { kind: "adjust", type: "top-up", amount: 3, id: "2".repeat(16) }),
-    ],
-    processes: [follow(A, A2), follow(A, A2), follow(A2, A)],
+  "counts and top-ups add up, while three secrets are in use": {
+    setUp: ({ run }) => [run(A, charge(70)), run(A, topUp(5))],
+    processes: [command(A2, [A], charge(1)), command(A3, [A], topUp(3)), command(A, [], charge(10))],
+    async finally(owners, [first, second, third]) {
+      const expected = { count: 70 + Number(first) + 10 * Number(third), topUp: second ? 8 : 5 };
+      expect(await inspect(owners, A2)).toMatchObject(expected);
+    },
+  },
+  "nothing counts twice when two accounts move towards each other": {
+    setUp: ({ run }) => [run(A, charge(70)), run(A, topUp(5)), run(A2, charge(20)), run(A2, topUp(3))],
+    processes: [follow(A, A2), follow(A2, A)],
     async finally(owners) {
-      await followBothWays(owners, A2, A);
-      expect([A, A2].map((one) => owners.read(one).result)).toMatchObject(
-        Array(2).fill({ count: 70, topUp: 8 }),
-      );
+      const { count, topUp } = await inspect(owners, A2);
+      expect([[70, 90].includes(count), topUp]).toEqual([true, 8]);
     },
   },
 };
 
 it.each(Object.entries(WORLDS))("%s", async (_, world) => {
-  const states = await explore({ rules, addresses: [...addresses, A2], ...world });
-  expect(states).toBeGreaterThan(20);
+  expect(await explore({ rules, addresses, ...world })).toBeGreaterThan(20);
 });

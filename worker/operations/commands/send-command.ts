@@ -135,7 +135,7 @@ export async function readCounter(
   action: CommandAction,
 ): Promise<Awaited<ReturnType<typeof callOwner>> & { readonly counter: Counter }> {
   const read = async (counter: Counter) => {
-    const send = () => callOwner(env, counter.rule, counter.named, action, background);
+    const send = (sent: CommandAction) => callOwner(env, counter.rule, counter.named, sent, background);
     return { ...(await sendToAllGroups({ env, background }, counter, action, send)), counter };
   };
 
@@ -168,7 +168,7 @@ export async function sendToCounter(
     handle.limiter.listen(background);
   }
   const stamped = { ...action, ...stamp };
-  const send = () => callOwner(env, rule, named, stamped, background);
+  const send = (sent: CommandAction) => callOwner(env, rule, named, sent, background);
   const { result, links, counter } =
     action.kind === "peek"
       ? await readCounter(scope, target, action)

@@ -8,11 +8,12 @@ import { getTagDigits } from "../../../shared/keys/key.ts";
 import { REGIONS } from "../../../shared/places/region.ts";
 import { getAuditorName } from "../../../shared/rules/ids/owner-name.ts";
 import { BadRequest } from "../../engine/errors.ts";
-import { callWithTimeout, sendCommand } from "../../engine/owners/command.ts";
+import { callOwner, callWithTimeout } from "../../engine/owners/command.ts";
+import { parseKeyHash } from "../../engine/owners/named-key.ts";
 import { type AuditEntry, writeAuditLog } from "../commands/audit.ts";
 import { requireUsage } from "../reservation-usage.ts";
 import type { ErasedData, ForgetResult } from "./erasure-types.ts";
-import type { ErasurePlan } from "./targets.ts";
+import type { ErasurePlan, StoredKey } from "./targets.ts";
 
 /** Time for a hub's message to reach its isolates. With this wait, usage that follows the response is billed. */
 const CUT_DELIVERY_MS = 100;
@@ -30,16 +31,24 @@ export async function eraseClient(
   otherHashes: readonly string[] = [],
 ): Promise<ErasedData> {
   const rules = new Set<string>();
-  await Promise.all(
-    targets.flatMap(({ handle: { rule }, keys }) =>
-      keys.map(async (key) => {
-        const account = await sendCommand(env, key.rule, key, { kind: "reset", forget: true });
-        if (account.found) {
-          rules.add(rule.name);
-        }
-      }),
-    ),
-  );
+  const erased = new Set<string>();
+  const erase = async (key: StoredKey): Promise<void> => {
+    if (erased.has(key.hash)) {
+      return;
+    }
+    erased.add(key.hash);
+    const { result, peers = [] } = await callOwner(env, key.rule, key, { kind: "reset", forget: true });
+    if (result.found) {
+      rules.add(key.rule.name);
+    }
+    // The account may have moved to an address that this deployment cannot compute.
+    await Promise.all(
+      peers.map(({ version, owners, hash }) =>
+        erase({ ...parseKeyHash(hash), rule: { ...key.rule, version, owners } }),
+      ),
+    );
+  };
+  await Promise.all(targets.flatMap(({ keys }) => keys.map(erase)));
 
   const metered = targets.filter(({ handle }) => handle.rule.usage === true);
   const usage = await addUp(
@@ -47,7 +56,7 @@ export async function eraseClient(
   );
 
   // Hubs come after collectors: they make isolates start new usage parts, which must be dated after the erasure.
-  const hashes = [...otherHashes, ...targets.flatMap(({ keys }) => keys.map(({ hash }) => hash))];
+  const hashes = [...otherHashes, ...erased];
   const atHubs = REGIONS.map((region) =>
     callWithTimeout(region, () =>
       env.REGION_HUB.getByName(region, { locationHint: region }).forget(hashes, region),

@@ -1,4 +1,5 @@
 /** Finds the counters that an erasure has to reach. */
+import { appliesToKey } from "../../../shared/entries/earlier-groups.ts";
 import { getSecretId, KeyHasher } from "../../../shared/keys/key.ts";
 import type { ResolvedKey } from "../../../shared/rules/keys/supplied-key.ts";
 import { CANDIDATE_SUFFIX } from "../../../shared/rules/parsing/rule-variants.ts";
@@ -46,7 +47,7 @@ async function listUsedSecrets(
 
   const used = own.flatMap((handle) => {
     const { groups } = handle.limiter;
-    const secrets = [groups.previousSecret, ...groups.listEarlier(handle.index).map(({ secret }) => secret)];
+    const secrets = [groups.previousSecret, ...groups.listAll(handle.index).map(({ secret }) => secret)];
     return listEarlierSecrets(handle).filter((secret) => secrets.includes(secret));
   });
   // Each limiter has its own copy of a secret.
@@ -73,16 +74,17 @@ export async function planErasure(
     }
 
     const resolved = resolveKeys(handle);
-    const groups = [
-      ...handle.limiter.groups
-        .listEarlier(handle.index)
-        .map(({ version, owners, hasher }) => ({ hasher, rule: { ...rule, version, owners } })),
-      ...secrets.map((secret) => ({ hasher: new KeyHasher(secret, rule.version), rule, change })),
-      { hasher, rule, change },
-    ];
-    const stored = groups.flatMap(({ hasher, ...group }) =>
-      resolved.map(({ key }) => ({ ...parseKeyHash(hasher.hash(key)), ...group })),
-    );
+    const earlier = handle.limiter.groups.listAll(handle.index).filter(({ role }) => role !== "base");
+    const hashers = [...secrets.map((secret) => new KeyHasher(secret, rule.version)), hasher];
+    const stored = resolved.flatMap(({ key }) => [
+      ...earlier
+        .filter((group) => appliesToKey(group, key))
+        .map(({ version, owners, hasher }) => ({
+          ...parseKeyHash(hasher.hash(key)),
+          rule: { ...rule, version, owners },
+        })),
+      ...hashers.map((one) => ({ ...parseKeyHash(one.hash(key)), rule, change })),
+    ]);
     const keys = [...new Map(stored.map((key) => [key.hash, key])).values()];
 
     // A window also has an auditor, and four collectors if it records usage.

@@ -1,0 +1,226 @@
+/**
+ * The destination's part of a move: it merges the arriving account into its own, and becomes the home. Its own account is
+ * usually empty, or is what remained when the account left. `fields.ts` says which fields take part.
+ */
+
+import { ALGORITHMS } from "../../algorithms/table.ts";
+import { getCalendarAlignment } from "../../calendar.ts";
+import type { ActionByKind } from "../../protocol/commands.ts";
+import { getEntryId } from "../../protocol/entries.ts";
+import { withLimit } from "../../protocol/limit.ts";
+import type { Parcel } from "../../protocol/move.ts";
+import type { RulePolicy } from "../../protocol/policy.ts";
+import { hashVersion } from "../../rules/ids/rule-versions.ts";
+import type { EpochMs } from "../../time.ts";
+import { type Account, getParcel } from "../account.ts";
+import { getDebt } from "../credits/credits.ts";
+import { getAlgorithm } from "../quota/algorithms.ts";
+import { noteAnchor } from "../quota/anchor.ts";
+import { advanceAccount, chargeAccount } from "../quota/charges.ts";
+import { countUsage, getPeriodEnd, getUsedQuota } from "../quota/quota.ts";
+import { decodeRow } from "../row.ts";
+import { addKeys, addPeers, describeEntries, isCopy, markOriginal, mergeEntries } from "./copies.ts";
+import { countAlike, pickFields } from "./fields.ts";
+import { ADOPTED_COUNT, ARRIVED, listNotes, markSeen, readAmount, writeNotes } from "./notes.ts";
+import { depositCredits, mergeCreditPeriods, mergeTopUps, takeNewTopUps } from "./purchases.ts";
+
+const getCountId = (hash: string): string => hashVersion(`count.${hash}`);
+
+/** Does nothing if the parcel has arrived before. Returns `cannot-move` if a newer release has packed it. */
+export function arrive(
+  account: Account,
+  { parcel, isFinal }: ActionByKind<"arrive">,
+  now: EpochMs,
+): "cannot-move" | undefined {
+  const { at, until, from } = parcel;
+  if (readAmount(account, from.hash, now) >= at || until <= now) {
+    return undefined;
+  }
+  const arriving = decodeRow(parcel.row);
+  if (arriving === undefined) {
+    return "cannot-move";
+  }
+  advanceAccount(arriving, now);
+  advanceAccount(account, now);
+
+  // These steps depend on what the account had before the move.
+  const isAlike = countAlike(account.policy, arriving.policy);
+  const isReturn = account.away !== undefined && parcel.to.recalls === account.away.at;
+  const counter = isAlike ? chooseCounter(account, arriving, isReturn, now) : { isTaken: false, added: 0 };
+  const hasLatestRequest =
+    arriving.away !== undefined || (account.away === undefined && account.claimedBy !== "");
+  const { credits: ownCredits, autoBan: ownAutoBan } = account;
+  const topUp = takeNewTopUps(account, arriving, now);
+
+  mergeBanAndOverride(account, arriving, parcel, isReturn, isFinal, now);
+  const hasCredits = depositCredits(account, arriving, now);
+  addKeys(account, arriving.idempotency ?? [], now);
+  account.autoBan = ownAutoBan;
+  if (!hasLatestRequest) {
+    takeLimit(account, arriving, parcel, isAlike);
+  }
+
+  if (counter.isTaken) {
+    takeCounter(account, arriving, isReturn, now);
+  } else if (account.policy.calendar?.anchor === undefined) {
+    noteAnchor(account, arriving.policy, now);
+  }
+  // If two accounts have crossed, this one still has to deliver its own parcel, and to fetch it back. Its entries are
+  // no copies of that parcel's, because the same ones may just have returned.
+  const ownParcel = getParcel(account, now);
+  account.away = ownParcel && account.away;
+  account.parcel = ownParcel && { ...ownParcel, entryIds: [] };
+  if (counter.added > 0) {
+    chargeAccount(account, { at: now, cost: counter.added }, now, false);
+  }
+
+  mergeCreditPeriods(
+    account,
+    hasCredits ? arriving : undefined,
+    { ownCredits, isAlike, isTaken: counter.isTaken },
+    now,
+  );
+  mergeTopUps(account, arriving, topUp, parcel.to.place, isAlike, now);
+
+  account.claimedBy ||= arriving.claimedBy;
+  addPeers(account, [{ ...from, movedAt: at }]);
+  writeNotes(account, [[from.hash, ARRIVED, at, until]], now);
+  if (isAlike) {
+    noteCounter(account, arriving, now);
+  }
+  return undefined;
+}
+
+function mergeBanAndOverride(
+  account: Account,
+  arriving: Account,
+  { from, to }: Parcel,
+  isReturn: boolean,
+  isFinal: boolean | undefined,
+  now: EpochMs,
+): void {
+  // A peer's copy says nothing that this account does not know better.
+  const entries = describeEntries(arriving, now);
+  const isPeer = account.away === undefined && account.peers?.some(({ hash }) => hash === from.hash);
+  const omitCopy = <Entry extends { readonly until: EpochMs }>(
+    entry: Entry | undefined,
+  ): Entry | undefined =>
+    entry && (isPeer || arriving.away !== undefined) && isCopy(entry) ? undefined : entry;
+  const originals = { ban: omitCopy(entries.ban), override: omitCopy(entries.override) };
+  const hasOmitted = originals.ban !== entries.ban || originals.override !== entries.override;
+
+  // The absence of an omitted copy must not look like a lift.
+  const seen = hasOmitted ? [] : entries.seen;
+  const replacesCopies = isReturn && arriving.away === undefined;
+  mergeEntries(
+    account,
+    { entries: { ...entries, ...originals, seen }, group: to.place, isFinal, replacesCopies },
+    now,
+  );
+  markOriginal(account, {}, now);
+}
+
+interface CounterChoice {
+  /** True if the arriving counter replaces the account's own. */
+  readonly isTaken: boolean;
+  /** The cost that only the other of the two counters has. */
+  readonly added: number;
+}
+
+/** No usage may count twice. Where the overlap of two counters is unknown, the larger one therefore stands for both. */
+function chooseCounter(account: Account, arriving: Account, isReturn: boolean, now: EpochMs): CounterChoice {
+  const [ownCount, arrivingCount] = [countUsage(account, [], now), countUsage(arriving, [], now)];
+  if (arriving.away !== undefined) {
+    return { isTaken: false, added: Math.min(arrivingCount, arriving.away.added) };
+  }
+  if (isReturn) {
+    return { isTaken: true, added: Math.min(ownCount, account.away?.added ?? 0) };
+  }
+
+  const resetOrder = arriving.forgivenUntil - account.forgivenUntil;
+  const mayOverlap =
+    (account.away ?? account.handedOver) !== undefined ||
+    listNotes(account, ADOPTED_COUNT, now).length > 0 ||
+    readAmount(arriving, getCountId(account.key), now) > 0;
+  if (mayOverlap || resetOrder < 0) {
+    return { isTaken: (resetOrder || arrivingCount - ownCount) >= 0, added: 0 };
+  }
+  return { isTaken: true, added: ownCount };
+}
+
+/** Takes the plan and the limit of the client's latest request, for the commands that do not state them. */
+function takeLimit(account: Account, arriving: Account, { to }: Parcel, isAlike: boolean): void {
+  const { version, name, grid, calendar, startsOnRequest } = account.policy;
+  const { plan } = arriving.policy;
+  const limit = to.planLimits?.find(([planName]) => planName === (plan ?? ""))?.[1];
+  if (isAlike) {
+    account.policy = { ...arriving.policy, version, name, grid, calendar, startsOnRequest };
+  } else if (limit !== undefined) {
+    account.policy = { ...withLimit(account.policy, limit, grid.lengthMs), plan };
+  }
+
+  if (account.override === undefined || account.override.byCode) {
+    account.override = arriving.override?.byCode ? arriving.override : undefined;
+  }
+  if (arriving.policy.version === version) {
+    account.change = arriving.change;
+  }
+}
+
+function takeCounter(account: Account, arriving: Account, isReturn: boolean, now: EpochMs): void {
+  const { autoBan, policy } = account;
+  Object.assign(account, pickFields(arriving, "counter"), { grantRun: undefined });
+  if (!isReturn && autoBan !== undefined && autoBan.until > (account.autoBan?.until ?? now)) {
+    account.autoBan = autoBan;
+  }
+
+  account.policy = takeWindow(policy, arriving.policy, now);
+  const end = getPeriodEnd(arriving.policy, now);
+  if (ALGORITHMS[policy.algorithm].hasFixedWindows && getPeriodEnd(account.policy, now) !== end) {
+    shiftUsage(account, arriving, end, now);
+  }
+}
+
+/** Returns the policy with the arriving account's anchor, or with the window that its first request has started. */
+function takeWindow(policy: RulePolicy, arriving: RulePolicy, now: EpochMs): RulePolicy {
+  if (policy.startsOnRequest === true) {
+    return { ...policy, grid: { ...policy.grid, offsetMs: arriving.grid.offsetMs } };
+  }
+  if (policy.calendar === undefined || (arriving.calendar?.anchor ?? arriving.calendar?.next) === undefined) {
+    return policy;
+  }
+
+  const calendar = { ...arriving.calendar, unit: policy.calendar.unit, timeZone: policy.calendar.timeZone };
+  return { ...policy, calendar, grid: getCalendarAlignment(calendar, now) };
+}
+
+/** Dates the usage and each installment of a debt to this account's windows, because the source's end at other times. */
+function shiftUsage(account: Account, arriving: Account, sourceEnd: EpochMs, now: EpochMs): void {
+  const { policy } = account;
+  const amount = countUsage(arriving, [], now) - getDebt(arriving, now);
+  const installments = arriving.slots.filter(({ at }) => at >= sourceEnd).map(({ cost }) => cost);
+
+  account.slots = [];
+  let at = now;
+  for (const cost of [amount, ...installments]) {
+    if (cost > 0) {
+      getAlgorithm(policy).add(account.slots, { at, cost }, policy, now);
+    }
+    at = getPeriodEnd(policy, at);
+  }
+
+  const until = arriving.carried?.until ?? sourceEnd;
+  const topUp = arriving.topUp?.amount ?? 0;
+  account.carried = until === getPeriodEnd(policy, now) ? undefined : { amount, topUp, at: now, until };
+}
+
+/** After a rollback, version 0.11.0 would otherwise add the source's count and automatic ban again. */
+function noteCounter(account: Account, arriving: Account, now: EpochMs): void {
+  const { cost, resetAt } = getUsedQuota(arriving, now);
+  if (cost > 0) {
+    writeNotes(account, [[getCountId(arriving.key), ADOPTED_COUNT, cost, resetAt]], now);
+  }
+  if (arriving.autoBan !== undefined && arriving.autoBan.until > now) {
+    markSeen(account, [getEntryId("auto-ban", arriving.autoBan)], now);
+  }
+}

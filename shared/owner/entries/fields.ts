@@ -1,0 +1,82 @@
+/** What a move does with each field of an account. A new field does not compile until it has a row here. */
+
+import { ALGORITHMS } from "../../algorithms/table.ts";
+import { getNominalWindow } from "../../entries/override-rate.ts";
+import type { RulePolicy } from "../../protocol/policy.ts";
+import type { Account } from "../account.ts";
+
+/**
+ * - `stays`: it belongs to the address, or to the owner that runs there.
+ * - `counter`: it describes the usage. These fields are taken together from one account, if both count alike.
+ * - `merged`: `arrive.ts` combines the values of both accounts.
+ */
+type Fate = "stays" | "counter" | "merged";
+
+const FATES = {
+  slots: "counter",
+  former: "counter",
+  forgivenUntil: "counter",
+  previousWindowEnd: "counter",
+  setCount: "counter",
+  carried: "counter",
+  warned: "counter",
+  autoBan: "counter",
+  pardonedUntil: "counter",
+
+  policy: "merged",
+  change: "merged",
+  claimedBy: "merged",
+  manualBan: "merged",
+  override: "merged",
+  topUp: "merged",
+  credits: "merged",
+  transfers: "merged",
+  idempotency: "merged",
+  notes: "merged",
+  away: "merged",
+  // Only reservations move. An isolate returns its lease where it got it.
+  leases: "merged",
+
+  key: "stays",
+  label: "stays",
+  epoch: "stays",
+  version: "stays",
+  epochUnwritten: "stays",
+  loadedEpoch: "stays",
+  parcel: "stays",
+  peers: "stays",
+  handedOver: "stays",
+  executed: "stays",
+  commandedAt: "stays",
+  // Usage records are delivered from where they were made.
+  pluginData: "stays",
+  samples: "stays",
+  waiting: "stays",
+  announced: "stays",
+  warningCheckAt: "stays",
+  grantRun: "stays",
+  deniedAt: "stays",
+  costDeniedUntil: "stays",
+  isBusy: "stays",
+  isWithheld: "stays",
+  overload: "stays",
+} as const satisfies Record<keyof Account, Fate>;
+
+/** Returns the account's fields that have one of these fates. */
+export const pickFields = (account: Account, ...fates: readonly Fate[]): Partial<Account> =>
+  Object.fromEntries(
+    Object.entries(account).filter(([name]) => fates.includes(FATES[name as keyof Account])),
+  );
+
+export const getWindowLength = ({ calendar, grid }: RulePolicy): number =>
+  getNominalWindow(calendar, grid.lengthMs);
+
+/** True if a counter means the same under both policies, even if their windows start at different times. */
+export const countAlike = (one: RulePolicy, other: RulePolicy): boolean =>
+  one.algorithm === other.algorithm &&
+  one.atOnce === other.atOnce &&
+  getWindowLength(one) === getWindowLength(other);
+
+/** Top-ups and credits need regular periods. Under any other policy, they wait at the earlier address. */
+export const takesPurchases = ({ algorithm, startsOnRequest }: RulePolicy): boolean =>
+  ALGORITHMS[algorithm].hasFixedWindows && startsOnRequest !== true;
