@@ -13,14 +13,18 @@ import {
   expectSafeDeployment,
   expectSafeUpload,
 } from "../package/printed-deployment.ts";
-import { bin, createProject, onecount, ROOT } from "../package/tools.ts";
+import { bin, createProject, onecount } from "../package/tools.ts";
 
-/** docs/guides/other-setups.md names these versions. This cf cannot read the builds of the repository's newer Wrangler. */
+/** docs/guides/other-setups.md names these versions. All but Wrangler are dependencies of the template of `cf init`. */
 const TOOLS = {
-  cf: "1.0.0-beta.28",
-  "@cloudflare/vite-plugin": "2.0.0-beta.v.12",
-  vite: "8.4.6",
-  wrangler: "4.156.2",
+  cf: "1.2.0",
+  "@cloudflare/oxlint-config": "0.3.0",
+  "@cloudflare/vite-plugin": "2.2.3",
+  "@cloudflare/vitest-plugin": "1.11.3",
+  vite: "npm:@voidzero-dev/vite-plus-core@8.4.2000",
+  "vite-plus": "1.10.0",
+  vitest: "5.1.2",
+  wrangler: "4.178.0",
 };
 
 const deploy = (mode?: string): string => `npx cf deploy${mode ? ` --mode ${mode}` : ""}`;
@@ -55,7 +59,8 @@ async function createWithMigrate(name: string): Promise<string> {
 
 describe.runIf(inject("isInstalled"))("cf", { timeout: 600_000 }, () => {
   beforeAll(async () => {
-    createProject("cf", { "package.json": JSON.stringify({ private: true, devDependencies: TOOLS }) });
+    const manifest = { private: true, devDependencies: TOOLS, overrides: { vite: TOOLS.vite } };
+    createProject("cf", { "package.json": JSON.stringify(manifest) });
     await runShell(root, "npm install --ignore-scripts --no-audit --no-fund --prefer-offline");
   }, 300_000);
 
@@ -82,7 +87,7 @@ describe.runIf(inject("isInstalled"))("cf", { timeout: 600_000 }, () => {
     );
     await expectSafeDeployment(folder, output, name, deploy);
     if (command === "init") {
-      await runShell(folder, `npx cf workers types && ${bin("tsc")}`);
+      await runShell(folder, "npm run check");
     }
     expect((await onecount(folder, "init", ...flags.split(" "))).stdout).toContain("Nothing to change");
   });
@@ -116,9 +121,8 @@ describe.runIf(inject("isInstalled"))("cf", { timeout: 600_000 }, () => {
     edit("vitest.config.ts", (text) =>
       text.replace(/.*from "wrangler";\n/, "").replace("unstable_readConfig({}).vars.RULES", "rules"),
     );
-    symlinkSync(join(ROOT, "node_modules/vitest"), join(root, "node_modules/vitest"));
 
-    expect(await runShell(folder, `${bin("vitest")} run`)).toMatch(/2 passed/);
+    expect(await runShell(folder, "npx vitest run")).toMatch(/2 passed/);
     expect(await onecount(folder, "check", "--strict")).toMatchObject({
       code: 0,
       stdout: expect.stringContaining("3 rules"),

@@ -5,6 +5,9 @@ import { formatTomlKey } from "../../config/edit/toml-text.ts";
 import type { Position } from "../../config/positions.ts";
 import type { CodeAnalysis } from "../../source/analysis.ts";
 
+export const describeBundle = (file: string): string =>
+  `rules in code were not checked, because ${file} is the output of a build. Check a configuration whose "main" is your source, or check the running Worker with --url`;
+
 /** Returns the text and the position of a warning for each value that is not a constant. */
 export const describeUnreadableRules = (
   { sourceRules }: CodeAnalysis,

@@ -32,9 +32,13 @@ export function planCfPackage(root: string, folder: string): readonly FileChange
   // The tools must agree on the format of a build, which the application's versions do.
   const findVersion = (name: string): unknown => {
     const installed = findInstalledPackage(root, name);
-    return installed === undefined
-      ? (readManifest(root).packages[name] ?? "latest")
-      : readManifest(installed).version;
+    if (installed === undefined) {
+      return readManifest(root).packages[name] ?? "latest";
+    }
+
+    // The template of cf installs another package under the name vite.
+    const { name: ownName = name, version } = readManifest(installed);
+    return ownName === name ? version : `npm:${ownName}@${version}`;
   };
   const tools = usesVitePlugin(root) ? [VITE_PLUGIN, "cf", "vite"] : ["cf", "wrangler"];
   const devDependencies = Object.fromEntries(tools.map((name) => [name, findVersion(name)]));

@@ -1,5 +1,5 @@
-/** Finds and runs a project's own Biome or Prettier. Neither writes a file. */
-import { spawnSync } from "node:child_process";
+/** Finds and runs a project's own Biome, Prettier or Vite+. None of them writes a file. */
+import { type SpawnSyncReturns, spawnSync } from "node:child_process";
 import { createRequire } from "node:module";
 import { dirname, join, resolve } from "node:path";
 import { stripVTControlCharacters } from "node:util";
@@ -14,21 +14,31 @@ export interface Formatter {
 
 const TIMEOUT_MS = 30_000;
 
+const runNode = (cwd: string, args: readonly string[], input: string): SpawnSyncReturns<string> =>
+  spawnSync(process.execPath, args, { cwd, input, encoding: "utf8", timeout: TIMEOUT_MS });
+
+function getOutput({ status, stdout, stderr, error }: SpawnSyncReturns<string>): string {
+  if (status !== 0) {
+    throw error ?? new Error(/(?:×|^ +x) (.*)/m.exec(stripVTControlCharacters(stderr))?.[1] ?? stderr.trim());
+  }
+  return stdout;
+}
+
 const createBiome = (folder: string): Formatter => ({
   name: "Biome",
   async format(file, input) {
     const program = requireFrom(folder).resolve("@biomejs/biome/bin/biome");
     const args = [program, "format", "--colors=off", `--stdin-file-path=${resolve(file)}`];
-    const options = { cwd: folder, input, encoding: "utf8", timeout: TIMEOUT_MS } as const;
-    const { status, stdout, stderr, error } = spawnSync(process.execPath, args, options);
+    const result = runNode(folder, args, input);
+    return /\bnot (?:formatted|fixed) because\b/.test(result.stderr) ? undefined : getOutput(result);
+  },
+});
 
-    if (/\bnot (?:formatted|fixed) because\b/.test(stderr)) {
-      return undefined;
-    }
-    if (status !== 0) {
-      throw error ?? new Error(/× (.*)/.exec(stripVTControlCharacters(stderr))?.[1] ?? stderr.trim());
-    }
-    return stdout;
+const createVitePlus = (folder: string): Formatter => ({
+  name: "Vite+",
+  async format(file, input) {
+    const program = join(dirname(requireFrom(folder).resolve("vite-plus/package.json")), "bin/vp");
+    return getOutput(runNode(folder, [program, "fmt", `--stdin-filepath=${resolve(file)}`], input));
   },
 });
 
@@ -57,6 +67,7 @@ export function findFormatters(start: string): readonly Formatter[] {
   const formatters = [
     ...("@biomejs/biome" in packages ? [createBiome(folder)] : []),
     ...("prettier" in packages ? [createPrettier(folder)] : []),
+    ...("vite-plus" in packages ? [createVitePlus(folder)] : []),
   ];
   return formatters.length > 0 || dirname(folder) === folder ? formatters : findFormatters(dirname(folder));
 }

@@ -6,6 +6,7 @@ import { basename, join, relative } from "node:path";
 import { type FileChange, readTextIfExists } from "../../config/edit/files.ts";
 import { detectLineEnding } from "../../config/edit/layout.ts";
 import { listEntries } from "../../config/project-files.ts";
+import { findUploadingScript } from "./uploads.ts";
 
 /** Wrangler reads `.dev.vars` if it exists. Otherwise it merges `.env`, `.env.local` and those of the environment. */
 const DEV_VARS = ".dev.vars";
@@ -51,8 +52,17 @@ export function planLocalSecret(
       note: `${name} is tracked by git, so no ${variable} was added to it. To untrack it, run: git rm --cached ${name}`,
     };
   }
-  const secret = randomBytes(32).toString("hex");
+
   const file = join(folder, name);
+  const script = findUploadingScript(file);
+  if (script !== undefined) {
+    return {
+      changes: [],
+      note: `No local ${variable} was written, because the script "${script}" uploads ${name}, and would replace the deployed one. Pass one to wrangler dev with --var ${variable}:VALUE. Or let that script upload another file, and run init again.`,
+    };
+  }
+
+  const secret = randomBytes(32).toString("hex");
   const before = read(file);
   const change = { file, before, after: appendLine(before, `${variable}=${secret}`), secrets: [variable] };
   return { file, changes: [change, ...planGitignore(root, join(relative(root, folder), name))] };

@@ -7,9 +7,11 @@ import type { FileChange } from "../../config/edit/files.ts";
 import { readManifest } from "../../config/manifest.ts";
 import { listEntries, listFolders } from "../../config/project-files.ts";
 import type { WranglerFeatures } from "../../config/wrangler-version.ts";
+import { MIN_NODE } from "../../terminal/node-version.ts";
 import { generateEntry, type PackageUse } from "../code/new-entry.ts";
 import { MINIFY_SETTINGS } from "../config/minify.ts";
 import { refuse } from "../refusal.ts";
+import { planNewGitignore } from "../secrets/local-secret.ts";
 import { rejectNuxtWithoutConfig } from "./nuxt.ts";
 
 const CONFIG_FILE = "wrangler.jsonc";
@@ -74,6 +76,16 @@ export function scaffoldProject(use: PackageUse, features: WranglerFeatures): Ne
     source: { file: CONFIG_FILE, format: "json", config, rulesIn: undefined, findPosition: () => undefined },
     entry: { file: entry.main, before: undefined, after: entry.text },
   };
+}
+
+const NODE_VERSION_FILE = ".node-version";
+
+/** Plans the files for the tools around a new Worker. Workers Builds would otherwise use a Node that is too old for the package. */
+export function planToolFiles(): readonly FileChange[] {
+  // An Astro project is not new, and may depend on its version of Node.
+  const keepsNode = hasAstroEntry(".") || [NODE_VERSION_FILE, ".nvmrc"].some((name) => existsSync(name));
+  const version = { file: NODE_VERSION_FILE, before: undefined, after: `${Number.parseInt(MIN_NODE, 10)}\n` };
+  return [...planNewGitignore(), ...(keepsNode ? [] : [version])];
 }
 
 /** Whether a configuration begins with exactly the settings that `scaffoldProject` writes for a new Worker. */

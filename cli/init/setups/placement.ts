@@ -14,6 +14,7 @@ import { findCfConfig, isCfConfig } from "../../config/wrangler-files.ts";
 import { listWranglerCopies, MIN_WRANGLER } from "../../config/wrangler-version.ts";
 import { type CodeAnalysis, listApplicationModules } from "../../source/analysis.ts";
 import { recognizeHandler } from "../../source/default-export.ts";
+import { isBuildOutput } from "../../source/own-bundle.ts";
 import { listMainModules } from "../code/entries.ts";
 import { formatWorkerList } from "../locate.ts";
 import { INIT_COMMAND, PROXY_ADVICE, refuse } from "../refusal.ts";
@@ -66,10 +67,21 @@ export function rejectPages(folder: string, config: Config = {}): void {
   );
 }
 
+/** Refuses a Worker whose build already includes the limiter. A proxy would be a second one. */
+export function rejectOwnBundle({ bundle }: CodeAnalysis): void {
+  if (bundle !== undefined) {
+    refuse(
+      `${bundle} is the output of a build that already includes Onecount, and init cannot read its source`,
+      'To add a rule, write it in your source or in RULES. To let init edit the source, name a configuration whose "main" is\nthe source with --config.',
+    );
+  }
+}
+
 const SOURCE_EXTENSION = /\.(?:[cm]?[jt]s|[jt]sx)$/;
 
 /** Returns why the Worker's code must not be edited, as a clause, or `undefined` if it can be. */
-export function findProxyReason({ file, config }: ConfigFile): string | undefined {
+export function findProxyReason(source: ConfigFile): string | undefined {
+  const { file, config } = source;
   const folder = dirname(file);
   const mains = listMainModules(config).map(({ main }) => main);
   if (mains.length === 0) {
@@ -82,6 +94,7 @@ export function findProxyReason({ file, config }: ConfigFile): string | undefine
   const generated = mains.find(
     (main) =>
       GENERATED_PATH.test(main) ||
+      isBuildOutput(source, main) ||
       (SOURCE_EXTENSION.test(main) && config.build !== undefined && !isFile(join(folder, main))) ||
       (queryGit(folder, "check-ignore", "--quiet", "--", main) === true && !isInIgnoredFolder(file)),
   );

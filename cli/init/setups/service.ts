@@ -35,7 +35,6 @@ import {
   planLimiter,
 } from "../project.ts";
 import { refuse } from "../refusal.ts";
-import { planNewGitignore } from "../secrets/local-secret.ts";
 import { getKeySecretNotes } from "../secrets/secret-plan.ts";
 import { getServiceTestSteps } from "../test-setup.ts";
 import { getCompanionName, planBuildGuard, planServiceWorker } from "./companions.ts";
@@ -47,7 +46,7 @@ import {
   detectBuildTool,
   findBuildCommand,
 } from "./dev.ts";
-import { scaffoldProject } from "./new-project.ts";
+import { planToolFiles, scaffoldProject } from "./new-project.ts";
 import { isPages, PAGES_DEV_PORT, planPagesMiddleware } from "./pages.ts";
 import { findProxyReason, readsVariable, rejectPages, requireWrangler } from "./placement.ts";
 
@@ -85,7 +84,7 @@ export function planForService(site: ConfigFile, options: InitOptions, created?:
   }
   const binding = chooseBindingName(site, analyzeCode(site));
   const client = created
-    ? { changes: [created, ...planNewGitignore()], config: [] }
+    ? { changes: [created, ...planToolFiles()], config: [] }
     : isServed
       ? planClient(site, binding)
       : undefined;
