@@ -12,8 +12,9 @@ import { fail } from "../terminal/run.ts";
 const TIMEOUT_MS = 120_000;
 
 /** `cf` and older versions of Wrangler print the API's error code. Newer ones print a sentence instead. */
-const WORKER_NOT_FOUND = /\[(?:code: )?10007\]|Worker "[^"]+"(?: \(env: .+\))? not found/;
-const VERSION_NOT_DEPLOYED = /\[(?:code: )?1021[45]\]|latest version of your Worker isn't currently deployed/;
+const WORKER_NOT_FOUND = /(?:\[|code: |"code": ?)10007\b|Worker "[^"]+"(?: \(env: .+\))? not found/;
+const VERSION_NOT_DEPLOYED =
+  /(?:\[|code: |"code": ?)1021[45]\b|latest version of your Worker isn't currently deployed/;
 
 const namesSchema = v.pipe(
   v.array(v.object({ name: v.string() })),
@@ -50,12 +51,11 @@ export function uploadSecrets(
   secrets: Readonly<Record<string, string>>,
 ): "uploaded" | "version-not-deployed" {
   const { tool, workerName } = deployment;
-  const entries = Object.entries(secrets).map(([name, text]) => [name, tool.encodeSecret(name, text)]);
   // Other users of the machine can read a process's arguments, but not this folder.
   const folder = mkdtempSync(join(tmpdir(), "onecount-"));
   try {
     const path = join(folder, "secrets.json");
-    writeFileSync(path, JSON.stringify(Object.fromEntries(entries)));
+    writeFileSync(path, JSON.stringify(tool.encodeSecrets(secrets)));
     const { status, output } = runTool(deployment, tool.uploadSecretsArgs(deployment, path));
     if (status === 0) {
       return "uploaded";

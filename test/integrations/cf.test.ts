@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { parse } from "jsonc-parser";
 import { beforeAll, describe, expect, inject, it } from "vitest";
 import { startAccount } from "../package/cloudflare-api.ts";
-import { ADD_LIMITS, extractFiles, findSectionBlocks, readRepositoryFile } from "../package/docs.ts";
+import { ADD_LIMITS, extractFiles, findSectionBlocks } from "../package/docs.ts";
 import { followInit } from "../package/init-flags.ts";
 import { runShell } from "../package/init-output.ts";
 import {
@@ -13,7 +13,7 @@ import {
   expectSafeDeployment,
   expectSafeUpload,
 } from "../package/printed-deployment.ts";
-import { bin, createProject, onecount } from "../package/tools.ts";
+import { createProject, onecount } from "../package/tools.ts";
 
 /** docs/guides/other-setups.md names these versions. All but Wrangler are dependencies of the template of `cf init`. */
 const TOOLS = {
@@ -33,6 +33,7 @@ const root = join(inject("projects"), "cf");
 
 async function createWithInit(name: string): Promise<string> {
   await runShell(root, `npx cf init ${name} --no-install --package-manager npm`);
+  symlinkSync(join(root, "node_modules"), join(root, name, "node_modules"));
   return join(root, name);
 }
 
@@ -53,7 +54,7 @@ async function createWithMigrate(name: string): Promise<string> {
     ".dev.vars": "OWN_SECRET=undeclared\n",
   });
   symlinkSync(join(root, "node_modules"), join(folder, "node_modules"));
-  await runShell(folder, "npx cf migrate --no-install --force");
+  await runShell(folder, "npx cf migrate --force");
   return folder;
 }
 
@@ -98,35 +99,26 @@ describe.runIf(inject("isInstalled"))("cf", { timeout: 600_000 }, () => {
     await expectSafeUpload(folder, stdout, "variable");
   });
 
-  it('the test of "Add your limits" passes after its steps for cf', async () => {
+  it('the tests of the template and of "Add your limits" pass', async () => {
     const folder = await createWithInit("add-limits");
     expect(await onecount(folder, "init", "--yes")).toMatchObject({ code: 0 });
+    expect(await runShell(folder, "npm test")).toMatch(/1 passed/);
+
     const rules = ["1. Limit a route", "2. Limit a user"]
       .flatMap((heading) => findSectionBlocks(ADD_LIMITS, heading))
       .filter(({ language }) => language === "jsonc")
       .flatMap(({ code }) => Object.entries(parse(code).vars.RULES));
-    createProject("cf/add-limits", {
-      ...extractFiles(ADD_LIMITS),
-      "rules.json": JSON.stringify(Object.fromEntries(rules)),
-    });
-    const importRules = /`(import rules from .+?)`/.exec(
-      readRepositoryFile("docs/guides/other-setups.md"),
-    )?.[1];
-    const edit = (file: string, change: (text: string) => string): void =>
-      writeFileSync(
-        join(folder, file),
-        `${importRules}\n${change(readFileSync(join(folder, file), "utf8"))}`,
-      );
-    edit("cloudflare.config.ts", (text) => text.replace(/bindings\.json\([^)]+\)/, "bindings.json(rules)"));
-    edit("vitest.config.ts", (text) =>
-      text.replace(/.*from "wrangler";\n/, "").replace("unstable_readConfig({}).vars.RULES", "rules"),
-    );
+    const { "vitest.config.ts": _forWrangler, ...files } = extractFiles(ADD_LIMITS);
+    createProject("cf/add-limits", files);
+    const config = join(folder, "cloudflare.config.ts");
+    const variable = `bindings.json(${JSON.stringify(Object.fromEntries(rules))})`;
+    writeFileSync(config, readFileSync(config, "utf8").replace(/bindings\.json\([^)]+\)/, variable));
 
-    expect(await runShell(folder, "npx vitest run")).toMatch(/2 passed/);
+    expect(await runShell(folder, "npm test -- limits.test")).toMatch(/2 passed/);
     expect(await onecount(folder, "check", "--strict")).toMatchObject({
       code: 0,
       stdout: expect.stringContaining("3 rules"),
     });
-    await runShell(folder, `npx cf workers types && ${bin("tsc")}`);
+    await runShell(folder, "npm run typecheck");
   });
 });

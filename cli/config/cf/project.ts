@@ -32,13 +32,12 @@ export function planCfPackage(root: string, folder: string): readonly FileChange
   // The tools must agree on the format of a build, which the application's versions do.
   const findVersion = (name: string): unknown => {
     const installed = findInstalledPackage(root, name);
-    if (installed === undefined) {
-      return readManifest(root).packages[name] ?? "latest";
+    const declared = readManifest(root).packages[name] ?? "latest";
+    // The template of cf installs a part of Vite+ under the name vite. It has no command, so the plugin chooses a real Vite.
+    if (String(declared).startsWith("npm:")) {
+      return "*";
     }
-
-    // The template of cf installs another package under the name vite.
-    const { name: ownName = name, version } = readManifest(installed);
-    return ownName === name ? version : `npm:${ownName}@${version}`;
+    return installed === undefined ? declared : readManifest(installed).version;
   };
   const tools = usesVitePlugin(root) ? [VITE_PLUGIN, "cf", "vite"] : ["cf", "wrangler"];
   const devDependencies = Object.fromEntries(tools.map((name) => [name, findVersion(name)]));

@@ -164,6 +164,7 @@ describe("--upload", () => {
 
   it.each<[string, () => void]>([
     ["was not found", () => installWrangler("[code: 10007]", 1)],
+    ["was not found", () => installWrangler('{"error":{"errors":[{"code":10007}]}}', 1)],
     ["is not deployed", () => installWrangler("[]", 0, undefined, "[code: 10214]")],
   ])("advises --secrets-file only for a required secret, if the Worker %s", (message, prepare) => {
     prepare();
