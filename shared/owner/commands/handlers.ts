@@ -15,6 +15,7 @@ import type { AnnouncementTriggers } from "../announcements.ts";
 import { applyBan, applyOverride, forgetClient, liftBans, resetAccount } from "../bans/manual-changes.ts";
 import { applyTransferStep } from "../credits/transfer.ts";
 import { deleteNote } from "../entries/notes.ts";
+import { isBlank } from "../leases/first-write.ts";
 import { acquireSlot, type QueueOutcome, refundLostSlot, settleSlot } from "../queue/queue-commands.ts";
 import { noteAnchor } from "../quota/anchor.ts";
 import { adoptRuleChange } from "../quota/change.ts";
@@ -31,7 +32,7 @@ import {
 } from "./adjustments.ts";
 import { applyCharge, takeBackLeases, validateCharge } from "./charge.ts";
 import { checkIdempotencyKey } from "./idempotency.ts";
-
+import { knowsAllUsage } from "./known-usage.ts";
 import {
   beginChange,
   type CommandOutcome,
@@ -103,13 +104,28 @@ export function handleSettle(
   return replyWithSlot(account, settleSlot(account, action, now), isLimitChanged, now);
 }
 
-/** Resets the counter, and lifts an automatic ban. A manual ban stays. */
+/**
+ * Resets the counter, and lifts an automatic ban. A manual ban stays. A login may reset its account after every right
+ * password, so a reset that is known to change nothing is not announced.
+ */
 export function handleReset(account: Account, command: Command, _: unknown, now: EpochMs): CommandOutcome {
   const { wasOverLimit } = beginChange(account, keepPlan(account, command), now);
   const wasAutoBanned = (account.autoBan?.until ?? NEVER) > now;
   const found = wasOverLimit || wasAutoBanned || getUsedQuota(account, now).cost > 0;
-  noteAnchor(account, command.rule, now, true);
-  return commitReset(account, command, found, now);
+  const hasAnchor = command.rule.calendar?.anchor !== undefined;
+  const isIdle = account.leases.getPotentialUsage(now).length === 0 && getBannedUntil(account) <= now;
+  if (found || hasAnchor || !isIdle || !knowsAllUsage(command.rule, account, now)) {
+    noteAnchor(account, command.rule, now, true);
+    return commitReset(account, command, found, now);
+  }
+
+  const buildResult = () => ({ ...inspectAccount(account, now), found });
+  if (isBlank(account)) {
+    return replyUnchanged(buildResult());
+  }
+  // A row can still hold the escalation of bans, and only a write shows that it is not outdated (`confirmUnchanged`).
+  resetAccount(account, now);
+  return commitChange(account, command, undefined, buildResult, now);
 }
 
 export function handleUnblock(account: Account, command: Command, _: unknown, now: EpochMs): CommandOutcome {

@@ -2,13 +2,11 @@
 
 import type { ActionByKind, Command, CommandAction } from "../../protocol/commands.ts";
 import type { Announcement } from "../../protocol/messages.ts";
-import type { RulePolicy } from "../../protocol/policy.ts";
-import { isExactPolicy } from "../../rules/bounds/bound.ts";
 import type { EpochMs } from "../../time.ts";
 import type { Account } from "../account.ts";
 import { buildAnnouncement } from "../announcements.ts";
-import { getHeldCost } from "../leases/leases.ts";
 import { countUsage } from "../quota/quota.ts";
+import { knowsAllUsage } from "./known-usage.ts";
 import { getTraits } from "./table.ts";
 
 /**
@@ -36,23 +34,6 @@ export function needsSurvey({ action, rule }: Command, account: Account | undefi
   return (
     survey !== "for-refund" || account === undefined || countUsage(account, [], now) < getRefundCost(action)
   );
-}
-
-/**
- * Under an exact rule, an isolate can only spend what the owner has given it. The owner's count is therefore complete,
- * unless an isolate still holds quota, may release a grant, or uses its local fallback.
- */
-function knowsAllUsage(rule: RulePolicy, account: Account | undefined, now: EpochMs): boolean {
-  if (!isExactPolicy(rule) || rule.hasInexactPlan === true) {
-    return false;
-  }
-  if (account === undefined) {
-    return true;
-  }
-
-  const { leases, overload } = account;
-  const isQuotaHeld = [...leases.all.values()].some((record) => getHeldCost(record) > 0);
-  return !isQuotaHeld && leases.getOpenCharges(now).length === 0 && overload === undefined;
 }
 
 const getRefundCost = (action: CommandAction): number =>

@@ -53,6 +53,7 @@ it("the retries of 100 commands stay within the calls of their request", async (
 it("a retried reset does not forgive the requests since its first attempt", async () => {
   const setup = await start();
   const { site, limiter } = setup;
+  await limiter.limit("api", "ann");
   delayRetry(setup, 2 * SECOND);
   const reset = limiter.reset("api", "ann");
   await site.advance(2 * SECOND);
