@@ -37,7 +37,7 @@ function start(kv: MemoryRows, ms = 0) {
     const retained = retainAnnouncement(announcement, at(ms));
     restoreBansFor(feed, lists, [retained], at(ms));
     if (feed.publish(retained, at(ms))) {
-      lists.record(retained);
+      lists.record(retained, at(ms));
     }
   };
   const listBanned = () =>
