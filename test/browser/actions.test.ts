@@ -169,6 +169,14 @@ describeInBrowser("an action", () => {
     );
   });
 
+  it("names a plan whose own change ends if its rule is reverted", async () => {
+    await callApi("rules/plans", { limit: 3, seconds: 600, confirm: true });
+    await callApi("rules/plans", { plan: "pro", limit: 50, seconds: 600, confirm: true });
+    const { page } = await signIn("#view=overview&only=plans");
+    await page.getByRole("button", { name: "Revert plans", exact: true }).click();
+    await waitForText(page.locator("#changed-plans"), "This also ends the separate change of the plan pro.");
+  });
+
   it("shows a notice if it fails after its dialog was closed", async () => {
     const { page } = await signIn("#view=overview&only=mail");
     const { promise: closed, resolve } = Promise.withResolvers<void>();

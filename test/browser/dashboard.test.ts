@@ -129,18 +129,24 @@ describeInBrowser("the dashboard of a deployed Worker", () => {
     const few = await startServer(5);
     const evil = "ip=<img src=x onerror=document.title='!'><b>9</b>";
     const keys = ["key=victim", "key=victim\u200b", "key=\u202emitciv", "key=victim "];
-    const news = [
-      ...keys.map(createClaim),
-      { ...createClaim(evil, 4), rule: "<i>rule</i>", claimedBy: "<u>LHR</u>" },
-    ];
+    const news = [...keys.map(createClaim), { ...createClaim(evil, 4), claimedBy: "<u>LHR</u>" }];
     few.addInitialMessage({ kind: "news", at: Date.now(), standing: false, news });
     const { page, problems } = await logIn(`${few.url}#view=clients`);
     for (const shown of ["key=victim", "key=victim\\u200b", "key=\\u202emitciv", "key=victim\\u0020", evil]) {
       await page.locator("#clients").getByRole("button", { name: shown, exact: true }).click();
       await waitForText(page.locator("#panel-title"), shown);
     }
-    expect(await page.locator(":is(main, aside) :is(img, u, i, .key b)").count()).toBe(0);
+    expect(await page.locator(":is(main, aside) :is(img, u, .key b)").count()).toBe(0);
     expect([await page.title(), problems]).toEqual(["Onecount dashboard", []]);
+  });
+
+  it("has no rows for the counters that a rule had before an edit", async () => {
+    const few = await startServer(0);
+    const news = [{ ...createClaim("key=earlier", 0), rule: "e".repeat(16) }, createClaim("key=current", 1)];
+    few.addInitialMessage({ kind: "news", at: Date.now(), standing: false, news });
+    const { page } = await logIn(`${few.url}#view=clients`);
+    await page.locator("#clients").getByText("current").waitFor();
+    expect(await getClientRows(page).count()).toBe(1);
   });
 
   it("shows the keys and details of limited clients as plain text, whatever characters they contain", async () => {
@@ -265,7 +271,7 @@ describeInBrowser("the dashboard of a deployed Worker", () => {
     await page.locator("#banner").waitFor();
     const text = (await page.locator("#banner").textContent()) ?? "";
     expect(text.split(error)).toHaveLength(2);
-    expect(text).toMatch(/^No data from wnam, .* and me\. .* Until midnight UTC .* on_failure decides\.$/);
+    expect(text).toMatch(/^No data from wnam, .* and me\. .* Until midnight UTC .* setting for outages\.$/);
   });
 
   it("applies the rule filter of a link to every view, and updates the rates when the filter changes", async () => {
@@ -342,7 +348,7 @@ describeInBrowser("the dashboard of a deployed Worker", () => {
     const rules = [rule, { ...rule, version: "2".repeat(16), plan: "pro\u202e\u001b" }];
     few.addInitialMessage({ kind: "hello", mayChange: true, now: Date.now(), pop: "LHR", rules });
     const { page } = await logIn(few.url);
-    await page.locator('[title^="pro"]').waitFor();
+    await page.locator(".plans li").waitFor({ state: "attached" });
     await page.getByRole("button", { name: "Change a rule" }).click();
     await page.locator("option", { hasText: "(plan pro" }).waitFor({ state: "attached" });
     const html = await page.content();

@@ -89,7 +89,7 @@ describe("when the Free plan's daily quota is used up", () => {
     await reader.cancel();
     const [sentence, ...others] = describeHubErrors(state);
     expect(sentence).toContain(PLATFORM_ERROR);
-    expect(sentence).toMatch(/ Until midnight UTC .* on_failure decides\.$/);
+    expect(sentence).toMatch(/ Until midnight UTC .* setting for outages\.$/);
     expect(others).toEqual([]);
   });
 });

@@ -129,6 +129,8 @@ export interface LiveAnnouncement {
   readonly isSurvey?: true;
   /** True if an import has set or removed the client's ban or override. */
   readonly isImported?: boolean;
+  /** For a manual ban: the name of its rule. It is absent once the client's account has moved to another hash. */
+  readonly bannedUnder?: string;
 }
 
 /**

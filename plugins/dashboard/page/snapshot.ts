@@ -206,6 +206,9 @@ interface ClientDraft {
 }
 
 function collectClients(state: State, resolver: ClientIdResolver, now: number): Map<string, ClientDraft> {
+  // Isolates and hubs still report the counters that a rule had before an edit.
+  const isDeployed = ({ rule }: { readonly rule: string }): boolean => state.rules.has(rule);
+
   const drafts = new Map<string, ClientDraft>();
   const ensureDraft = (version: string, key: string, hash: string | null): ClientDraft => {
     const rule = resolver.getRuleName(version);
@@ -224,7 +227,7 @@ function collectClients(state: State, resolver: ClientIdResolver, now: number): 
     return known;
   };
   for (const { keys } of state.keys.values()) {
-    for (const count of keys) {
+    for (const count of keys.filter(isDeployed)) {
       const draft = ensureDraft(count.rule, count.key, count.hash);
       if (count.window > draft.window) {
         draft.window = count.window;
@@ -237,10 +240,15 @@ function collectClients(state: State, resolver: ClientIdResolver, now: number): 
     }
   }
   for (const announcement of state.claims.values()) {
-    if (Math.max(announcement.claimedUntil ?? 0, announcement.blockedUntil ?? 0) <= now) {
+    const hasEnded = Math.max(announcement.claimedUntil ?? 0, announcement.blockedUntil ?? 0) <= now;
+    // A manual ban outlasts an edit of its rule.
+    const version = isDeployed(announcement)
+      ? announcement.rule
+      : state.deployed.find(({ name }) => name === announcement.bannedUnder)?.version;
+    if (hasEnded || version === undefined) {
       continue;
     }
-    ensureDraft(announcement.rule, announcement.key, announcement.hash).news = announcement;
+    ensureDraft(version, announcement.key, announcement.hash).news = announcement;
   }
   return drafts;
 }

@@ -10,6 +10,7 @@
 import type { LiveMessage } from "../../api/logic/dashboard-stream.ts";
 import { formatUrlState, parseUrlState, type UrlState, type View } from "./address-bar.ts";
 import { type ApiAccess, buildLiveRequest, fetchHistory, fetchStatuses } from "./admin.ts";
+import type { Notice } from "./bans/action-notice.ts";
 import type { GroupLine } from "./clients/limited-overview.ts";
 import type { SelectedClient } from "./clients/selected-client.ts";
 import { listHistoryHints, StatusLoader } from "./clients/status-loader.ts";
@@ -41,12 +42,6 @@ const DEFAULT_RANGE: RangeName = "1h";
 
 /** The browser or the server refuses a header with such a character, so the Worker would seem to be unreachable. */
 const NOT_IN_HEADERS = /[^\t -~\x80-\xff]/;
-
-/** The result of the last action. */
-export interface Notice {
-  readonly text: string;
-  readonly isError?: boolean;
-}
 
 /** What the operator has selected. */
 export interface UiState {

@@ -12,7 +12,7 @@ const FIELD_LABELS: ReadonlyMap<string, string> = new Map(
     who: "Your name",
   }),
 );
-const FIELD = /^(amount|block_for|limit|reason|seconds|who|key|rule|plan): /;
+const FIELD = /^(amount|block_for|limit|reason|seconds|who|key|rule|plan|expiresAt|idempotencyKey): /;
 
 const REMOVE_BAN = "remove that ban under Bans and overrides";
 
@@ -25,6 +25,11 @@ const ADVICE: readonly (readonly [advice: RegExp, onPage: string])[] = [
   [/ban \S+:[\da-f]{32} on the whole site/g, "apply the ban to the whole site"],
   [/\. To ban it, pass confirm: true, or --force in the CLI/g, ""],
   [/repeat the call/g, "try again"],
+  [/The call may have taken effect, and can be repeated/g, "It may have worked, and it is safe to try again"],
+  [
+    /this key was already used with another amount or operation/g,
+    "this form has already been applied with other values",
+  ],
   [/has the site-wide ban hash=/g, "is banned on the whole site as hash="],
 ];
 

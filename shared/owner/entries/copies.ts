@@ -5,6 +5,7 @@
  * Invariant: an account never takes a ban or an override that it has seen before, so a lifted one does not return.
  */
 
+import { getCountingId } from "../../entries/counting-id.ts";
 import { listEntryIds } from "../../entries/entry-ids.ts";
 import { getRate, scaleOverride } from "../../entries/override-rate.ts";
 import type { ActionByKind } from "../../protocol/commands.ts";
@@ -52,6 +53,7 @@ export function describeEntries(account: Account | undefined, now: EpochMs): Sha
     keys: listRecords(account, now).map(([id, type, amount, until]) => [id, type, amount, until]),
     links: peers,
     handedOver,
+    countingId: getCountingId(policy),
     movedTo: away && { hash: away.to.hash, at: away.at, isConfirmed: getParcel(account, now) === undefined },
   };
 }

@@ -1,6 +1,7 @@
 /** What a move does with each field of an account. A new field does not compile until it has a row here. */
 
 import { ALGORITHMS } from "../../algorithms/table.ts";
+import { getCountingId } from "../../entries/counting-id.ts";
 import { getNominalWindow } from "../../entries/override-rate.ts";
 import type { RulePolicy } from "../../protocol/policy.ts";
 import type { Account } from "../account.ts";
@@ -73,9 +74,7 @@ export const getWindowLength = ({ calendar, grid }: RulePolicy): number =>
 
 /** True if a counter means the same under both policies, even if their windows start at different times. */
 export const countAlike = (one: RulePolicy, other: RulePolicy): boolean =>
-  one.algorithm === other.algorithm &&
-  one.atOnce === other.atOnce &&
-  getWindowLength(one) === getWindowLength(other);
+  getCountingId(one) === getCountingId(other);
 
 /** Top-ups and credits need regular periods. Under any other policy, they wait at the earlier address. */
 export const takesPurchases = ({ algorithm, startsOnRequest }: RulePolicy): boolean =>

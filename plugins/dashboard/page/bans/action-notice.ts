@@ -16,6 +16,12 @@ export const DONE_TEXTS = {
 export const REPLACE_LABEL = "Replace a longer ban";
 export const REPLACE_ADVICE = `select “${REPLACE_LABEL}” and ban again`;
 
+/** The result of the last action. */
+export interface Notice {
+  readonly text: string;
+  readonly isError?: boolean;
+}
+
 export type RuleResult = ActionResult & { readonly rule: string };
 
 export const describeRules = (rules: readonly string[]): string =>
@@ -63,7 +69,7 @@ export function buildNotice(
   name: string,
   results: readonly RuleResult[],
   now: number,
-): { readonly text: string; readonly isError: boolean } {
+): Notice {
   const rulesByWarning = new Map<string, string[]>();
   for (const result of results) {
     const warning = describeRemainder(action.kind, result, now);

@@ -5,6 +5,7 @@ import { isOneClient, WHOLE_SITE } from "../../../../shared/rules/lists/site-ban
 import {
   type ActionDuration,
   type ActionResult,
+  type ApiAccess,
   changeInBulk,
   executeAction,
   executeTopUp,
@@ -17,15 +18,19 @@ import { listNetworkBanned } from "../clients/denial-history.ts";
 import type { SelectedClient } from "../clients/selected-client.ts";
 import { formatCount, getErrorMessage, pluralize } from "../format.ts";
 import { formatClientKey } from "../key-names.ts";
-import type { Store } from "../store.ts";
-import { buildNotice, DONE_TEXTS, describeRemainder, REPLACE_ADVICE } from "./action-notice.ts";
+import type { State } from "../stream/state.ts";
+import { buildNotice, DONE_TEXTS, describeRemainder, type Notice, REPLACE_ADVICE } from "./action-notice.ts";
 import { AnnouncedBans } from "./announced-bans.ts";
 
 /** The part of the store that actions use. */
-export type ActionStore = Pick<
-  Store,
-  "state" | "now" | "operator" | "searchedKeys" | "requireAccess" | "update"
->;
+export interface ActionStore {
+  readonly state: State;
+  readonly now: number;
+  readonly operator: string;
+  readonly searchedKeys: Map<string, string>;
+  requireAccess(): ApiAccess;
+  update(change: { readonly notice: Notice }): void;
+}
 
 const getAuthor = ({ operator }: ActionStore): { readonly who?: string } =>
   operator.trim() === "" ? {} : { who: operator.trim() };

@@ -345,7 +345,9 @@ export function listLimitedNow(state: State, now: number): readonly LimitedRow[]
   const blocked = Array.from(state.claims.values()).filter(({ blockedUntil }) => (blockedUntil ?? 0) > now);
   const hashes = [...blocked, ...changes].map(({ hash }) => hash);
   const candidates = new Set([...findDeniedHashes(state, now - RECENT_MS, Infinity), ...hashes]);
-  const rows = listDenialPeriods(state, candidates).flatMap((period): LimitedRow[] => {
+  // An edit of a rule has reset the counters of its earlier version.
+  const periods = listDenialPeriods(state, candidates).filter(({ version }) => state.rules.has(version));
+  const rows = periods.flatMap((period): LimitedRow[] => {
     const { rule, hash, last } = period;
     const change = findLastChange(rule, hash);
     const ban = findActiveBan(rule, hash);
@@ -373,7 +375,10 @@ export function listLimitedNow(state: State, now: number): readonly LimitedRow[]
     const name = `${rule} ${hash}`;
     return !known.has(name) && known.add(name);
   });
-  for (const change of changes) {
+  const moved = new Set(
+    blocked.flatMap(({ rule, hash, bannedUnder }) => (state.rules.has(rule) || bannedUnder ? [] : hash)),
+  );
+  for (const change of changes.filter(({ hash }) => !moved.has(hash))) {
     const { rule, hash, key, at } = change;
     if (rule === WHOLE_SITE && rows.some(({ siteKeys }) => siteKeys?.includes(key))) {
       continue;

@@ -164,6 +164,7 @@ export function RuleDialog({
           {fields.kind === "limit" && fields.limit !== "" && (
             <LoweredPlans target={target} limit={Number(fields.limit)} />
           )}
+          {fields.kind !== "limit" && !warning && <ChangedPlans target={target} />}
           {warning && <ChangeWarning warning={warning} />}
         </div>
         <ErrorText text={task.error} />
@@ -196,6 +197,22 @@ function CurrentLimits({ target }: { readonly target: RuleOrPlan }): VNode {
     <p class="hint">
       Deployed: {limits.join(", ")}.
       {changes.map((change) => ` Now ${describeRuleChange(change, deployed, model.now)}.`)}
+    </p>
+  );
+}
+
+/** Lists the plans that lose their temporary change if the whole rule is reverted, or gets another mode. */
+function ChangedPlans({ target }: { readonly target: RuleOrPlan }): VNode | null {
+  const { ruleChanges } = useDashboard().model;
+  const changes = ruleChanges.filter(({ rule }) => rule === target.rule);
+  const ruleChangeId = changes.find(({ plan }) => plan === undefined)?.id;
+  const plans = changes.flatMap(({ plan, id }) =>
+    plan === undefined || id === ruleChangeId ? [] : formatKey(plan),
+  );
+
+  return target.plan !== undefined || plans.length === 0 ? null : (
+    <p id="changed-plans" class="callout warning">
+      This also ends the separate change of the {plans.length === 1 ? "plan" : "plans"} {formatList(plans)}.
     </p>
   );
 }

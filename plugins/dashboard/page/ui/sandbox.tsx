@@ -2,11 +2,11 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { formatKey } from "../../../../shared/keys/display.ts";
+import type { Notice } from "../bans/action-notice.ts";
 import type { SelectedClient } from "../clients/selected-client.ts";
 import type { Cluster } from "../demo/cluster.ts";
 import type { SendTrafficResult } from "../demo/cluster-info.ts";
 import { formatCount, getErrorMessage } from "../format.ts";
-import type { Notice } from "../store.ts";
 import { Card, Select } from "./common.tsx";
 import { useDashboard } from "./context.ts";
 

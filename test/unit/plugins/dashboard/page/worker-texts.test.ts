@@ -7,9 +7,10 @@ it.each([
   "the hubs did not reply; repeat the call",
   'no usage is known for this key. If it is a hash, pass all 32 digits with by: "hash", or --hash in the CLI',
   "block_for: expected at least the rule's own 1h, got 1m",
+  "idempotencyKey: this key was already used with another amount or operation",
   "key: no site-wide ban has this hash",
 ])("removes the terms of the API and the CLI from: %s", (text) => {
-  const terms = /CLI|--|unban|the call|hash=|\b(?:key|by|block_for):/;
+  const terms = /CLI|--|unban|the call|hash=|\b(?:key|by|block_for|idempotencyKey):/;
   expect(text).toMatch(terms);
   expect(rewordForPage(text)).not.toMatch(terms);
 });
