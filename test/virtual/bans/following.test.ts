@@ -1,6 +1,7 @@
 /** Bans, overrides, credits and top-ups follow their client when its rule is edited, or the secret changes. */
 
 import { describe, expect, it } from "vitest";
+import { hashShape } from "../../../shared/rules/ids/rule-ids.ts";
 import { isPlainRun } from "../../length.ts";
 import { DAY, deploy, HOUR, MINUTE, type Rules, SECOND } from "../support/deployment.ts";
 import { ADMIN_TOKEN, createFrontEnds } from "../support/front-ends.ts";
@@ -311,17 +312,20 @@ describe("beside a version that is still in use", () => {
     }
   });
 
-  it("a lift by a version that cannot compute the new key takes effect too", async () => {
-    const { site, keep, isAllowed } = await start(minute);
-    const old = keep();
-    await old.code("block", "api", "ann", "forever");
-    await site.redeployWorkers({ env: ROTATED });
-    expect(await isAllowed("ann")).toBe(false);
+  it.each([10 * SECOND, 40 * DAY])(
+    "a lift by a version that cannot compute the new key holds %i ms later",
+    async (ms) => {
+      const { site, keep, isAllowed } = await start(minute);
+      const old = keep();
+      await old.code("block", "api", "ann", "forever");
+      await site.redeployWorkers({ env: ROTATED });
+      expect(await isAllowed("ann")).toBe(false);
 
-    await old.code("unban", "api", "ann");
-    await site.advance(10 * SECOND);
-    expect(await isAllowed("ann")).toBe(true);
-  });
+      await old.code("unban", "api", "ann");
+      await site.advance(ms);
+      expect(await isAllowed("ann")).toBe(true);
+    },
+  );
 
   it("a paying customer is never rejected, and spends each credit once", async () => {
     const prepaid = { ...fixed, limit: 0 };
@@ -358,7 +362,6 @@ describe("no rule takes another's entries", () => {
     const { site, code, http } = await start(fixed);
     await code("block", "api", "ann", "forever");
     const [{ rules }] = (await http("rules?details")).details.limiters;
-    const { hashShape } = await import("../../../shared/rules/ids/rule-ids.ts");
     const RULE_IDS = { renamed: `${rules[0].version}.${hashShape(rules[0].shape)}` };
 
     for (const renamed of [fixed, { ...fixed, window: "3h" }] as const) {
@@ -412,6 +415,102 @@ it("a ban reaches the counters of plans and of other windows", async () => {
   expect((await fetch("/", { ip: "203.0.113.8", method: "POST" })).status).toBe(200);
 });
 
+describe("a banned IPv4 address", () => {
+  const ip = "203.0.113.9";
+  const pages = {
+    match: { path: "/**" },
+    limit: 100,
+    window: "1m",
+    limits: { by: "method", POST: 10 },
+  } as const;
+
+  it.each([
+    ["a new plan", { limits: { ...pages.limits, DELETE: 5 } }, "DELETE"],
+    ["an edit of ipv6_prefix", { ipv6_prefix: 56 }, "GET"],
+  ])("stays banned after %s, until it is unbanned", async (_, changes, method) => {
+    const { site, code, edit, fetch } = await start(pages);
+    await code("block", "api", ip, "forever");
+    await edit({ ...pages, ...changes });
+    const getStatus = async (from: string) => (await fetch("/", { ip: from, method })).status;
+
+    expect([await getStatus(ip), await getStatus("203.0.113.8")]).toEqual([429, 200]);
+    await code("unban", "api", ip);
+    await site.advance(5 * SECOND);
+    expect(await getStatus(ip)).toBe(200);
+  });
+
+  it("can be unbanned after an edit of a rule with 16 plans", async () => {
+    const hosts = Array.from({ length: 16 }, (_, index) => [`host-${index}.example`, 20 + index]);
+    const rule = { ...pages, limits: { by: "host", ...Object.fromEntries(hosts) } };
+    const { site, code, edit, fetch, listBans } = await start(rule);
+    await code("block", "api", ip, "forever");
+    await edit({ ...rule, window: "2m" });
+
+    expect(await code("unban", "api", ip)).toMatchObject({ found: true });
+    await site.advance(5 * SECOND);
+    expect([(await fetch("/", { ip })).status, await listBans()]).toEqual([200, []]);
+  });
+});
+
+it("a ban under a call's window applies once the rule has that window", async () => {
+  const { code, edit, isAllowed } = await start(minute);
+  await code("block", "api", "ann", "forever", { window: "1h" });
+  await edit({ ...minute, window: "1h" });
+  expect([await isAllowed("ann"), await isAllowed("bob")]).toEqual([false, true]);
+});
+
+it("a ban and credits outlast a rename after an edit", async () => {
+  const { site, code, edit, http } = await start(month);
+  await code("block", "api", "eve", "forever");
+  await code("topUp", "api", "ann", 500, { carryOver: true });
+  const edited = { ...month, time_zone: "Europe/Berlin" } as const;
+  await edit(edited);
+  await code("limit", "api", "bob");
+
+  const [{ rules }] = (await http("rules?details")).details.limiters;
+  const RULE_IDS = { quota: `${rules[0].version}.${hashShape(rules[0].shape)}` };
+  await site.redeploy({ rules: { quota: edited }, env: { RULE_IDS } });
+  for (let month = 0; month < 6; month++) {
+    await site.advance(30 * DAY);
+    await code("limit", "quota", "bob");
+  }
+  expect(await code("limit", "quota", "eve")).toMatchObject({ success: false });
+  expect(await code("peek", "quota", "ann")).toMatchObject({ credits: 500 });
+});
+
+it.each([{ key: ["header:x-user"] }, { ipv6_prefix: 48 }])(
+  "an erasure reaches an account from before the edit %j",
+  async (changes) => {
+    const rule = { ...month, key_display: "plain" } as const;
+    const { site, code, edit, http, listBans } = await start(rule);
+    await code("block", "api", "ann@example.com", "forever", { reason: "chargeback" });
+    await edit({ ...rule, ...changes } as Rules[string]);
+
+    expect(await code("forget", "api", "ann@example.com")).toMatchObject({ complete: true });
+    await site.advance(MINUTE);
+    expect([await listBans(), (await http("blocks?inactive=true")).blocks]).toEqual([[], []]);
+  },
+);
+
+it("a flood after a new secret stays within the budget for new owners, and renews no quota", async () => {
+  const pages = { match: { path: "/**" }, limit: 1_000, window: "1d" } as const;
+  const { site, code, edit } = await start(pages);
+  await code("setCount", "api", "203.0.113.9", 1_000);
+  await edit(pages, ROTATED);
+  const isolate = site.startIsolate();
+  await isolate.fetch("/", { ip: "192.0.2.1" });
+
+  const before = site.objects("owner").length;
+  const bots = Array.from({ length: 500 }, (_, bot) =>
+    isolate.fetch("/", { ip: `10.0.${bot >> 8}.${bot & 255}` }),
+  );
+  expect(new Set((await Promise.all(bots)).map(({ status }) => status))).toEqual(new Set([200]));
+  expect(site.objects("owner").length - before).toBeLessThanOrEqual(200);
+
+  await site.advance(SECOND);
+  expect((await isolate.fetch("/", { ip: "203.0.113.9" })).status).toBe(429);
+});
+
 it.skipIf(isPlainRun)("a client that the hub's full list leaves out is still found", async () => {
   const site = await deploy({ rules: { api: minute }, constants: { LIST_TAGS_MAX: 2 } });
   const keys = ["ann", "bob", "cy", "dan"];
@@ -424,6 +523,18 @@ it.skipIf(isPlainRun)("a client that the hub's full list leaves out is still fou
   const { limiter } = site.startIsolate();
   const results = await Promise.all([...keys, "eve"].map((key) => limiter.limit("api", key)));
   expect(results.map(({ success }) => success)).toEqual([false, false, false, false, true]);
+});
+
+it("deleting an inactive copy leaves the ban in force", async () => {
+  const { site, code, edit, http, isAllowed } = await start(minute);
+  await code("block", "api", "ann", "forever");
+  await edit(minute, ROTATED);
+  await isAllowed("ann");
+  await edit(minute, { KEY_SECRET_PREVIOUS: undefined });
+
+  expect(await http("prune", { rule: "api" })).toMatchObject({ removed: 1 });
+  await site.advance(MINUTE);
+  expect(await isAllowed("ann")).toBe(false);
 });
 
 it("an erasure reaches a version that is still in use", async () => {

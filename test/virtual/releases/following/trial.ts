@@ -38,6 +38,8 @@ interface Customer {
   readonly key: string;
   bought: number;
   spent: number;
+  /** The idempotency keys of its charges. */
+  readonly jobs: string[];
   /** The requests that may have been charged without being allowed. */
   failed: number;
   /** `unknown` while a command may have taken effect, or not have reached every version. */
@@ -51,6 +53,7 @@ export class Trial {
     key,
     bought: 0,
     spent: 0,
+    jobs: [],
     failed: 0,
     ban: "never",
   }));
@@ -112,6 +115,8 @@ export class Trial {
     const actions = [
       [10, () => this.#request(customer)],
       [3, () => this.#buy(customer)],
+      [2, () => this.#charge(customer)],
+      [2, () => this.#repeatCharge(customer)],
       [2, () => this.#ban(customer)],
       [2, () => this.#lift(customer)],
       [4, () => this.#deploy()],
@@ -120,7 +125,10 @@ export class Trial {
       [1, () => this.#evict()],
       [
         3,
-        () => this.#withFault(() => (this.#random() < 0.7 ? this.#request(customer) : this.#buy(customer))),
+        () =>
+          this.#withFault(() =>
+            this.#pick([this.#request, this.#request, this.#buy, this.#charge]).call(this, customer),
+          ),
       ],
     ] as const;
     await this.#pick(actions.flatMap(([weight, action]) => Array<typeof action>(weight).fill(action)))();
@@ -192,6 +200,35 @@ export class Trial {
     const other = this.#getIsolate();
     if (!this.#hasFault && this.#seesAll(other[0])) {
       expect(await this.#call(other, "topUp", ...purchase)).toMatchObject({ duplicate: true });
+    }
+  }
+
+  /** A job is retried until its charge succeeds. It costs one credit. */
+  async #charge(customer: Customer): Promise<void> {
+    if (customer.spent + customer.failed >= customer.bought) {
+      return;
+    }
+    const idempotencyKey = `job-${this.#steps.length}`;
+    const isolate = this.#getIsolate();
+    for (
+      let tries = 0;
+      (await this.#call(isolate, "charge", customer.key, 1, { idempotencyKey })).code !== undefined;
+      tries++
+    ) {
+      expect(this.#hasFault && tries < 2, "a failed charge").toBe(true);
+      this.#site.network.heal();
+    }
+    customer.spent += 1;
+    customer.jobs.push(idempotencyKey);
+    await this.#settle();
+  }
+
+  /** Version 0.11.0 looks for a key only where it finds an account. */
+  async #repeatCharge({ key, jobs }: Customer): Promise<void> {
+    const isolate = this.#getIsolate();
+    if (jobs.length > 0 && this.#seesAll(isolate[0]) && isolate[0].source === undefined) {
+      const repeat = await this.#call(isolate, "charge", key, 1, { idempotencyKey: this.#pick(jobs) });
+      expect(repeat, "a repeated charge").toMatchObject({ duplicate: true });
     }
   }
 
