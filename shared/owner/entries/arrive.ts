@@ -82,6 +82,8 @@ export function arrive(
   );
   mergeTopUps(account, arriving, topUp, parcel.to.place, isAlike, now);
 
+  // The rule may have been renamed since this address was last used.
+  account.policy = { ...account.policy, name: parcel.to.policy.name };
   account.claimedBy ||= arriving.claimedBy;
   addPeers(account, [{ ...from, movedAt: at }]);
   writeNotes(account, [[from.hash, ARRIVED, at, until]], now);
