@@ -26,18 +26,18 @@ import { depositCredits, mergeCreditPeriods, mergeTopUps, takeNewTopUps } from "
 
 const getCountId = (hash: string): string => hashVersion(`count.${hash}`);
 
-/** Does nothing if the parcel has arrived before. Returns `cannot-move` if a newer release has packed it. */
+/** Does nothing if the parcel has arrived before. Returns `cannot-move` if it is void, or if a newer release has packed it. */
 export function arrive(
   account: Account,
   { parcel, isFinal }: ActionByKind<"arrive">,
   now: EpochMs,
 ): "cannot-move" | undefined {
   const { at, until, from } = parcel;
-  if (readAmount(account, from.hash, now) >= at || until <= now) {
+  if (readAmount(account, from.hash, now) >= at) {
     return undefined;
   }
   const arriving = decodeRow(parcel.row);
-  if (arriving === undefined) {
+  if (arriving === undefined || until <= now) {
     return "cannot-move";
   }
   advanceAccount(arriving, now);
@@ -188,7 +188,7 @@ function takeWindow(policy: RulePolicy, arriving: RulePolicy, now: EpochMs): Rul
   if (policy.startsOnRequest === true) {
     return { ...policy, grid: { ...policy.grid, offsetMs: arriving.grid.offsetMs } };
   }
-  if (policy.calendar === undefined || (arriving.calendar?.anchor ?? arriving.calendar?.next) === undefined) {
+  if (policy.calendar === undefined || arriving.calendar === undefined) {
     return policy;
   }
 

@@ -146,6 +146,14 @@ it("what is left of a top-up lasts until the end of its month after an edit to a
   expect(await code("peek", "api", "ann")).toMatchObject({ remaining: 1_000 });
 });
 
+it("a first billing day waits for the end of the period, also if its command moves the account", async () => {
+  const { code, change } = await start(monthly);
+  const { reset } = await code("limit", "api", "ann", { cost: 700 });
+  await change({}, ROTATED);
+  const charged = await code("charge", "api", "ann", 1, { anchor: Date.parse("2026-11-20") });
+  expect(charged).toMatchObject({ used: 701, reset });
+});
+
 it("a second new secret does not undo a reset", async () => {
   const { site, code, change } = await start(monthly);
   await code("limit", "api", "ann", { cost: 700 });
