@@ -79,7 +79,7 @@ export const appliesToKey = ({ skipsIPv6 }: EarlierGroup, key: KeyMessage): bool
   !skipsIPv6 || !hasIPv6(key);
 
 /** True if isolates look for a client's count under this rule at its earlier address. */
-export const hasLongWindow = (rule: Rule): boolean =>
+export const hasLongWindow = (rule: Pick<Rule, "atOnce" | "calendar" | "window">): boolean =>
   rule.atOnce !== true && getNominalWindow(rule.calendar, rule.window) >= DAY_MS;
 
 /** Returns what an isolate tells its hub about its rules. */
