@@ -100,14 +100,14 @@ describe.skipIf(PREVIOUS === undefined)("bans under a rule with a local allowanc
     await expectBanned([ANN]);
   });
 
-  it("write one row less in each hub than in version 0.11.0", async () => {
+  it("write two rows less in each hub than in version 0.11.0", async () => {
     const rows: number[] = [];
     for (const source of [PREVIOUS, undefined]) {
       const { ban } = await startBans(source);
       await ban(ANN);
       rows.push(await ban(BOB));
     }
-    expect(rows[1]).toBe(Number(rows[0]) - REGIONS.length);
+    expect(rows[1]).toBe(Number(rows[0]) - 2 * REGIONS.length);
   });
 });
 
