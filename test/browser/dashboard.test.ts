@@ -64,7 +64,7 @@ async function startServer(claims: number, everyMs = EVERY_MS): Promise<PageServ
 
 /** Returns a hub's announcement of a claimed client. */
 const createClaim = (key: string, index = 0): LiveAnnouncement => ({
-  rule: "made-up",
+  rule: "1".repeat(16),
   key,
   hash: `${index}`.repeat(32),
   epoch: 1,
