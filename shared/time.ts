@@ -68,8 +68,10 @@ const UNITS: readonly (readonly [number, string, ...string[]])[] = [
 ];
 
 /** The length of a unit in milliseconds, by each of its spellings. */
-export const UNIT_MS: ReadonlyMap<string, number> = new Map(
-  UNITS.flatMap(([unitMs, ...spellings]) => spellings.map((spelling) => [spelling, unitMs] as const)),
+export const UNIT_MS: ReadonlyMap<string, number> = /* @__PURE__ */ new Map(
+  /* @__PURE__ */ UNITS.flatMap(([unitMs, ...spellings]) =>
+    spellings.map((spelling) => [spelling, unitMs] as const),
+  ),
 );
 
 /**
