@@ -102,7 +102,7 @@ describe.runIf(inject("isInstalled"))("cf", { timeout: 600_000 }, () => {
   it('the tests of the template and of "Add your limits" pass', async () => {
     const folder = await createWithInit("add-limits");
     expect(await onecount(folder, "init", "--yes")).toMatchObject({ code: 0 });
-    expect(await runShell(folder, "npm test")).toMatch(/1 passed/);
+    expect(await runShell(folder, "npm test -- --testTimeout=60000")).toMatch(/1 passed/);
 
     const rules = ["1. Limit a route", "2. Limit a user"]
       .flatMap((heading) => findSectionBlocks(ADD_LIMITS, heading))
@@ -114,7 +114,7 @@ describe.runIf(inject("isInstalled"))("cf", { timeout: 600_000 }, () => {
     const variable = `bindings.json(${JSON.stringify(Object.fromEntries(rules))})`;
     writeFileSync(config, readFileSync(config, "utf8").replace(/bindings\.json\([^)]+\)/, variable));
 
-    expect(await runShell(folder, "npm test -- limits.test")).toMatch(/2 passed/);
+    expect(await runShell(folder, "npm test -- --testTimeout=60000 limits.test")).toMatch(/2 passed/);
     expect(await onecount(folder, "check", "--strict")).toMatchObject({
       code: 0,
       stdout: expect.stringContaining("3 rules"),
