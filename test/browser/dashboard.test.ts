@@ -66,7 +66,7 @@ async function startServer(claims: number, everyMs = EVERY_MS): Promise<PageServ
 const createClaim = (key: string, index = 0): LiveAnnouncement => ({
   rule: "1".repeat(16),
   key,
-  hash: `${index}`.repeat(32),
+  hash: `${index + 1}`.repeat(32),
   epoch: 1,
   version: 1,
   claimedBy: "LHR",
@@ -146,7 +146,7 @@ describeInBrowser("the dashboard of a deployed Worker", () => {
     few.addInitialMessage({ kind: "news", at: Date.now(), standing: false, news });
     const { page } = await logIn(`${few.url}#view=clients`);
     await page.locator("#clients").getByText("current").waitFor();
-    expect(await getClientRows(page).count()).toBe(1);
+    expect(await page.locator("#clients").textContent()).not.toContain("earlier");
   });
 
   it("shows the keys and details of limited clients as plain text, whatever characters they contain", async () => {
