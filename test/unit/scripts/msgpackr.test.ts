@@ -1,5 +1,7 @@
 /** The codec behaves the same with the trimmed msgpackr, which is shipped, as with the whole library, which most tests run. */
 import { deepStrictEqual } from "node:assert";
+import { globSync, readFileSync } from "node:fs";
+import { join } from "node:path";
 import { build } from "esbuild";
 import * as fc from "fast-check";
 import { Packr } from "msgpackr";
@@ -65,6 +67,21 @@ describe.each([
     await fc.assert(fc.property(anyValue, expectSameCoding), { numRuns: cases(300) });
     for (const value of [...LONG_VALUES, 2n ** 60n, 2n ** 63n, new Error("a"), /a/]) {
       expectSameCoding(value);
+    }
+  });
+
+  it("reads every row that an earlier release has stored", () => {
+    const files = globSync(join(ROOT, "test/virtual/releases/recordings/*.jsonl"));
+    const rows = files.flatMap((file) => [
+      ...readFileSync(file, "utf8").matchAll(/"\$bytes":("(?:[^"\\]|\\.)*")/g),
+    ]);
+    expect(rows.length).toBeGreaterThan(100);
+    for (const [, text = ""] of rows) {
+      const bytes = Buffer.from(unescape(JSON.parse(text)), "latin1");
+      deepStrictEqual(
+        trimmed.decodeEnvelope(new Uint8Array(bytes)),
+        whole.decodeEnvelope(new Uint8Array(bytes)),
+      );
     }
   });
 

@@ -210,15 +210,17 @@ export class Trial {
     }
     const idempotencyKey = `job-${this.#steps.length}`;
     const isolate = this.#getIsolate();
-    for (
-      let tries = 0;
-      (await this.#call(isolate, "charge", customer.key, 1, { idempotencyKey })).code !== undefined;
-      tries++
-    ) {
+    const charge = () => this.#call(isolate, "charge", customer.key, 1, { idempotencyKey });
+    let result = await charge();
+    for (let tries = 0; result.code !== undefined; tries++) {
       expect(this.#hasFault && tries < 2, "a failed charge").toBe(true);
       this.#site.network.heal();
+      result = await charge();
     }
-    customer.spent += 1;
+
+    // A version with an older secret may count separately, where the client has no credits.
+    const isSeparate = result.credits === undefined && !this.#seesAll(isolate[0]);
+    customer[isSeparate ? "failed" : "spent"] += 1;
     customer.jobs.push(idempotencyKey);
     await this.#settle();
   }
