@@ -3,13 +3,23 @@ import type { Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, expect, it, onTestFinished } from "vitest";
 import { closePages, describeInBrowser, openPage, useBrowser } from "./browser.ts";
 import { act, getClientRows, getFact, goTo, waitForText } from "./dashboard.ts";
-import { type DeployedWorker, startDeployedWorker } from "./deployed-worker.ts";
+import { type DeployedWorker, startDeployedWorker, toSpecifier } from "./deployed-worker.ts";
 
 const TOKEN = "correct horse battery staple";
 const RULES = {
   api: { match: { path: "/api" }, limit: 1, window: "1h", deadline: "10s" },
   site: { match: { path: "/site" }, limit: 100, window: "1m" },
 };
+
+/** An invalid rule stops a Worker at startup, unless a handler creates its limiter. */
+const LATE_LIMITER = `
+import { createLimiter } from ${toSpecifier("presets/library.ts")};
+import { dashboard } from ${toSpecifier("plugins/dashboard/index.ts")};
+export { KeyOwner, RegionHub } from ${toSpecifier("presets/library.ts")};
+let app;
+export default {
+  fetch: (...args) => (app ??= createLimiter({ plugins: [dashboard] }).protect(() => new Response())).fetch(...args),
+};`;
 
 let worker: DeployedWorker;
 useBrowser();
@@ -30,7 +40,7 @@ describeInBrowser("on a first visit", () => {
     ["that is the only one", {}],
   ])("an invalid rule %s is reported with its mistake", async (_, valid) => {
     const rules = { ...valid, login: { match: { path: "/login" }, window: "1m" } };
-    const broken = await startDeployedWorker(TOKEN, { RULES: rules });
+    const broken = await startDeployedWorker(TOKEN, { RULES: rules }, undefined, false, LATE_LIMITER);
     onTestFinished(() => broken.stop());
 
     const { page } = await openPage(`${broken.url}/_onecount/live/`);
