@@ -166,6 +166,14 @@ export interface Used {
   readonly allowed: number;
   /** The total cost of the rejected requests. */
   readonly rejected: number;
+  /** The units that refunds have cancelled in the period. */
+  readonly refunded?: number;
+  /** The units that credits or top-ups have paid for. */
+  readonly prepaid?: number;
+  /** The units of charges that neither the plan nor a purchase has covered. */
+  readonly overage?: number;
+  /** `allowed − refunded − prepaid`. These four fields are absent if version 0.11.0 or earlier has recorded some of the usage. */
+  readonly billable?: number;
 }
 
 /**
@@ -179,6 +187,8 @@ export type Usage =
       readonly usage: readonly Used[];
       readonly differs: readonly string[] | null;
       readonly pending?: number;
+      /** The client's stored anchor, as ISO 8601 in UTC, if the report has used it. */
+      readonly anchor?: string;
       /** Present if the rule had too many clients, so that a client's usage may be too low. */
       readonly incomplete?: string;
     }

@@ -175,16 +175,17 @@ const readOptionalAmounts = ({
 });
 
 export function parseUsage(body: unknown): Usage {
-  const { usage, differs, pending, incomplete } = isObject(body) ? body : {};
+  const { usage, differs, pending, incomplete, anchor } = isObject(body) ? body : {};
   if (!Array.isArray(usage) || !usage.every(isUsed)) {
     return createFailure("server", "the response has no usage report");
   }
-  const rows = usage.map(({ key, hash, from, allowed, rejected }) => ({
+  const rows = usage.map(({ key, hash, from, allowed, rejected, refunded, prepaid, overage, billable }) => ({
     key,
     ...(typeof hash === "string" && { hash }),
     from,
     allowed,
     rejected,
+    ...(typeof billable === "number" && ({ refunded, prepaid, overage, billable } as Partial<Used>)),
   }));
   return {
     kind: "usage",
@@ -192,6 +193,7 @@ export function parseUsage(body: unknown): Usage {
     differs: Array.isArray(differs) ? differs.map(String) : null,
     ...(typeof pending === "number" && { pending }),
     ...(typeof incomplete === "string" && { incomplete }),
+    ...(typeof anchor === "string" && { anchor }),
   };
 }
 

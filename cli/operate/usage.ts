@@ -1,7 +1,7 @@
 /** The command `usage`. */
 
 import * as v from "valibot";
-import { toCsv } from "../../plugins/api/monitoring/usage-csv.ts";
+import { INVOICE_FIELDS, toCsv } from "../../plugins/api/monitoring/usage-csv.ts";
 import { COMMON_OPTIONS, callAndPrint, formatCommonHelp, READ_TOKENS } from "../remote/connection.ts";
 import { formatNumber } from "../terminal/columns.ts";
 import { parseOptions } from "../terminal/run.ts";
@@ -21,7 +21,7 @@ Options:
   --from DATE       the start, such as 2026-12-01 or 2026-12-01T10:00:00Z (default: the start of this month)
   --to DATE         the end, which is not included (default: now)
   --by PERIOD       hour, day or month in UTC, or "period" for the rule's own calendar window (default: day)
-  --anchor DATE     reports the billing period of a KEY whose requests have this anchor
+  --anchor DATE     reports the billing period of a KEY with this anchor (default under --by period: its stored one)
   --at DATE         reports the billing period that contains this time (default: now)
   --csv             print CSV, for spreadsheets
 ${formatCommonHelp(READ_TOKENS)}`;
@@ -32,6 +32,7 @@ const reportSchema = v.object({
   differs: v.nullable(v.array(v.string())),
   pending: v.optional(v.number()),
   incomplete: v.optional(v.string()),
+  anchor: v.optional(v.string()),
   usage: v.array(
     v.object({
       key: v.string(),
@@ -39,27 +40,39 @@ const reportSchema = v.object({
       from: v.string(),
       allowed: v.number(),
       rejected: v.number(),
+      refunded: v.optional(v.number()),
+      prepaid: v.optional(v.number()),
+      overage: v.optional(v.number()),
+      billable: v.optional(v.number()),
     }),
   ),
 });
 type Report = v.InferOutput<typeof reportSchema>;
 
-function formatReport({ from, to, differs, pending, incomplete, usage }: Report): readonly string[] {
+function formatReport({ from, to, differs, pending, incomplete, anchor, usage }: Report): readonly string[] {
   const sum = (field: "allowed" | "rejected"): string =>
     formatNumber(usage.reduce((total, row) => total + row[field], 0));
   const hasEqualKeys = [...Map.groupBy(usage, ({ key }) => key).values()].some(
     (rows) => new Set(rows.map(({ hash }) => hash)).size > 1,
   );
+  // Without refunds, purchases and overage, all of the allowed cost is billable.
+  const hasFigures = usage.some(({ refunded, prepaid, overage }) => refunded || prepaid || overage);
+  const figures = INVOICE_FIELDS.map((field) => [
+    field.toUpperCase(),
+    (row: Report["usage"][number]) => (hasFigures ? row[field] : undefined),
+  ]);
   const table = formatRows(usage, {
     KEY: ({ key }) => key,
     PERIOD: (row) => row.from,
     ALLOWED: ({ allowed }) => allowed,
     REJECTED: ({ rejected }) => rejected,
+    ...Object.fromEntries(figures),
     HASH: ({ hash }) => (hasEqualKeys ? hash : undefined),
   });
   return [
     ...(usage.length > 0 ? [...table, ""] : []),
     `From ${from} to ${to}: ${sum("allowed")} allowed, ${sum("rejected")} rejected.`,
+    ...(anchor === undefined ? [] : [`The periods follow the client's stored anchor, ${anchor}.`]),
     ...(differs === null
       ? ["Warning: only one of the two collectors replied, so the figures are not cross-checked."]
       : []),

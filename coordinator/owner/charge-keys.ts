@@ -1,5 +1,5 @@
 /**
- * Remembers the idempotency keys of charges. A client can have millions, so they are not in the account's row, which every
+ * Remembers the idempotency keys of charges, and those of refunds for which the row has no space. A client can have millions, so they are not in the account's row, which every
  * request rewrites. They are written in the same turn as that row, so a charge and its key become durable together.
  *
  *     charges:<week>:<account>:<first digits of the key's hash>  ──▶  { the key's hash: the amount, … }
@@ -7,8 +7,16 @@
  * The week comes first, so that the alarm finds the expired rows without reading the others.
  */
 
+import type { Account } from "../../shared/owner/account.ts";
 import { getAccountName, SWEEP_INTERVAL } from "../../shared/owner/accounts.ts";
-import { type Command, type CommandRefusal, IDEMPOTENCY_TTL } from "../../shared/protocol/commands.ts";
+import { isRefund } from "../../shared/owner/commands/adjustments.ts";
+import {
+  type ActionByKind,
+  type Command,
+  type CommandAction,
+  type CommandRefusal,
+  IDEMPOTENCY_TTL,
+} from "../../shared/protocol/commands.ts";
 import { after, type DurationMs, durationMs, type EpochMs, epochMs } from "../../shared/time.ts";
 import type { Kv } from "../kv.ts";
 
@@ -72,19 +80,28 @@ export function checkChargeKey(
   return Object.keys(row).length >= ROW_KEYS_MAX ? "too-many-charges" : undefined;
 }
 
-/** Returns the command, which says whether it repeats a charge, or the refusal of a charge whose key cannot be used. */
+/** Returns the name of an action's key in these rows, if it may be there. A job's charge and its refund can have the same key. */
+function getKeyName(action: CommandAction): string | undefined {
+  if (action.kind === "charge") {
+    return action.id;
+  }
+  return action.kind === "adjust" && isRefund(action) ? action.id && `${action.id}r` : undefined;
+}
+
+/** Returns the command, which says whether it is a repeat, or a refusal if its key cannot be used. */
 export function markDuplicateCharge(
   kv: Kv,
   command: Command,
   now: EpochMs,
   elsewhere?: number,
 ): Command | { readonly error: CommandRefusal } {
-  const { action } = command;
-  if (action.kind !== "charge" || action.id === undefined) {
+  const action = command.action as ActionByKind<"charge" | "adjust">;
+  const id = getKeyName(action);
+  if (id === undefined) {
     return command;
   }
 
-  const status = checkChargeKey(kv, getAccountName(command), action.id, action.amount, now, elsewhere);
+  const status = checkChargeKey(kv, getAccountName(command), id, action.amount, now, elsewhere);
   const isDuplicate = status === "duplicate";
   return status === undefined || isDuplicate
     ? { ...command, action: { ...action, isDuplicate } }
@@ -99,14 +116,21 @@ export function addChargeKey(kv: Kv, account: string, id: string, amount: number
   return getExpiry(week);
 }
 
-/** Calls `addChargeKey` if the command is a new charge with a key. */
-export const storeChargeKey = (kv: Kv, command: Command, now: EpochMs): EpochMs | undefined => {
-  const { action } = command;
-  const hasNewKey = action.kind === "charge" && action.id !== undefined && !action.isDuplicate;
-  return hasNewKey
-    ? addChargeKey(kv, getAccountName(command), action.id as string, action.amount, now)
-    : undefined;
-};
+/** Calls `addChargeKey` if an executed command has a new key. */
+export function storeChargeKey(
+  kv: Kv,
+  command: Command,
+  account: Account | undefined,
+  now: EpochMs,
+): EpochMs | undefined {
+  const action = command.action as ActionByKind<"charge" | "adjust">;
+  const id = getKeyName(action);
+  const isInRow = (): boolean =>
+    action.kind === "adjust" && account?.idempotency?.some(([other]) => other === action.id) === true;
+  return id === undefined || action.isDuplicate || isInRow()
+    ? undefined
+    : addChargeKey(kv, getAccountName(command), id, action.amount, now);
+}
 
 function findOldestRow(kv: Kv): string | undefined {
   const [oldest] = kv.list({ prefix: PREFIX, limit: 1 });

@@ -9,6 +9,7 @@ import {
 } from "../../shared/owner/accounts.ts";
 import { decodeRow, encodeRow } from "../../shared/owner/row.ts";
 import type { Command, CommandReply } from "../../shared/protocol/commands.ts";
+import type { LeaseRequest } from "../../shared/protocol/messages.ts";
 import { after, type EpochMs, epochMs, later, NEVER, soonest } from "../../shared/time.ts";
 import type {
   AccountStore,
@@ -50,6 +51,47 @@ export class ExtendedAccounts implements AccountsWrapper {
   }
 
   handleLeaseRequests(calls: readonly LeaseCall[], now: EpochMs): OwnerEffects | "stale" {
+    const effects = this.#offerGrants(calls, now);
+    if (effects === "stale") {
+      return effects;
+    }
+    const named = calls.flatMap(({ request }) => (request.usageId ? request : []));
+    return this.#finishStep(effects, named, now);
+  }
+
+  servePending(now: EpochMs): OwnerEffects {
+    return this.#finishStep(this.#store.accounts.servePending(now), [], now);
+  }
+
+  executeCommand(command: Command, now: EpochMs): OwnerEffects & { readonly reply: CommandReply } {
+    return this.#finishStep(this.#execute(command, now), [command], now, command);
+  }
+
+  /** Calls `onStep` for the accounts that these messages name, and for all that have changed. */
+  #finishStep<Effects extends OwnerEffects>(
+    effects: Effects,
+    messages: readonly (LeaseRequest | Command)[],
+    now: EpochMs,
+    command?: Command,
+  ): Effects {
+    const usageIds = new Map(messages.map((message) => [getAccountName(message), message.usageId]));
+    let { rows } = effects;
+    for (const name of new Set([...rows.keys(), ...usageIds.keys()])) {
+      const account = this.#store.accounts.get(name);
+      if (account === undefined || !(rows.has(name) || account.unrecorded)) {
+        continue;
+      }
+
+      const { pluginData } = account;
+      this.#extension.onStep(account, usageIds.get(name), command, now);
+      if (account.pluginData !== pluginData) {
+        rows = new Map(rows).set(name, encodeChanged(account, now));
+      }
+    }
+    return rows === effects.rows ? effects : { ...effects, rows };
+  }
+
+  #offerGrants(calls: readonly LeaseCall[], now: EpochMs): OwnerEffects | "stale" {
     const { accounts } = this.#store;
     const relevant = calls.filter(({ request }) => (request.usageKey ?? request.usageSpent) !== undefined);
     if (relevant.length === 0) {
@@ -101,7 +143,7 @@ export class ExtendedAccounts implements AccountsWrapper {
     return { ...effects, rows, replies };
   }
 
-  executeCommand(command: Command, now: EpochMs): OwnerEffects & { readonly reply: CommandReply } {
+  #execute(command: Command, now: EpochMs): OwnerEffects & { readonly reply: CommandReply } {
     const effects = this.#store.accounts.executeCommand(command, now);
     const name = getAccountName(command);
     const account = this.#store.accounts.get(name);

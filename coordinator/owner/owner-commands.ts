@@ -185,7 +185,7 @@ export class OwnerCommands {
       command.findsCharge === undefined ? undefined : findCharge(kv, name, command.findsCharge, now);
     const reply = "result" in counted ? { ...counted, ...describe?.(account, now), peers, charged } : counted;
 
-    const keyExpiresAt = "result" in reply ? storeChargeKey(kv, command, now) : undefined;
+    const keyExpiresAt = "result" in reply ? storeChargeKey(kv, command, account, now) : undefined;
     if (getCommandName(command.action) === "forget") {
       this.#eraseOtherRows(command, now);
     }

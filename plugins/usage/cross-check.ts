@@ -4,6 +4,7 @@
  */
 
 import { OTHERS } from "./logic/others.ts";
+import { combineSplits, hasFigures, NO_SPLIT, subtractSplit } from "./logic/split.ts";
 import type { HourChecksums, UsageQuery, UsageResultRow } from "./logic/usage-query.ts";
 import { getPeriodStart } from "./utc-periods.ts";
 
@@ -54,16 +55,18 @@ export function combineRows(
   combine: (a: number, b: number) => number = (a, b) => a + b,
 ): Rows {
   const combined = new Map<string, UsageResultRow>();
-  for (const [key, hour, admitted, denied, label] of rows) {
+  for (const [key, hour, admitted, denied, label, split] of rows) {
     const at = getPeriodStart(hour, by);
     const name = `${at} ${key}`;
-    const [, , otherAdmitted = 0, otherDenied = 0, otherLabel = null] = combined.get(name) ?? [];
+    const other = combined.get(name);
+    const [, , otherAdmitted = 0, otherDenied = 0, otherLabel = null] = other ?? [];
     combined.set(name, [
       key,
       at,
       combine(admitted, otherAdmitted),
       combine(denied, otherDenied),
       label ?? otherLabel,
+      other ? combineSplits(split, other[5], combine) : split,
     ]);
   }
   return [...combined.values()];
@@ -72,13 +75,22 @@ export function combineRows(
 /** Replaces some hours in a collector's sums with the merged rows of those hours. */
 export function replaceHours(sums: Rows, own: Rows, merged: Rows, by: UsageQuery["by"]): Rows {
   const removed = own.map(
-    ([key, at, admitted, denied]): UsageResultRow => [key, at, -admitted, -denied, null],
+    ([key, at, admitted, denied, , split]): UsageResultRow => [
+      key,
+      at,
+      -admitted,
+      -denied,
+      null,
+      subtractSplit(NO_SPLIT, split),
+    ],
   );
   // A number is negative if the sums have the client under OTHERS.
   const rows = combineRows([...merged, ...removed, ...sums], by).map(
     (row): UsageResultRow => (row[2] < 0 || row[3] < 0 ? [OTHERS, row[1], row[2], row[3], null] : row),
   );
-  return combineRows(rows, by).filter(([, , admitted, denied]) => admitted + denied > 0);
+  return combineRows(rows, by).filter(
+    ([, , admitted, denied, , split]) => admitted + denied > 0 || hasFigures(split),
+  );
 }
 
 /** Returns the hours in ascending order. */

@@ -21,13 +21,22 @@ interface Offer {
 
 export class Handover implements UsageHandover {
   readonly usageKey: string;
+  readonly #usageId: LeaseRequest["usageId"];
+  readonly #mayOffer: boolean;
   #offer: Offer | undefined;
 
-  constructor(usageKey: string) {
+  /** @param mayOffer false if the owner only records how the usage is paid for */
+  constructor(rule: string, usageKey: string, mayOffer: boolean) {
     this.usageKey = usageKey;
+    this.#usageId = { rule, key: usageKey };
+    this.#mayOffer = mayOffer;
   }
 
-  getFields(seq: number, isOnce: boolean): Pick<LeaseRequest, "usageKey" | "usageSpent"> {
+  getFields(seq: number, isOnce: boolean): Pick<LeaseRequest, "usageId" | "usageKey" | "usageSpent"> {
+    return { usageId: this.#usageId, ...this.#makeOffer(seq, isOnce && this.#mayOffer) };
+  }
+
+  #makeOffer(seq: number, isOnce: boolean): Pick<LeaseRequest, "usageKey" | "usageSpent"> {
     const offer = this.#offer;
     if (offer !== undefined && offer.spent !== offer.recorded) {
       offer.isOpen = false;

@@ -1,13 +1,13 @@
 /** Records usage in an owner's accounts (`logic/account-usage.ts`), and delivers it to the collectors. */
 import type { OwnerExtension, OwnerHost } from "../../coordinator/plugin.ts";
 import type { Account } from "../../shared/owner/account.ts";
-import type { CommandAction, CommandResult } from "../../shared/protocol/commands.ts";
+import type { Command, CommandAction, CommandResult } from "../../shared/protocol/commands.ts";
 import type { GrantReply, LeaseRequest } from "../../shared/protocol/messages.ts";
 import type { KeyHash } from "../../shared/protocol/policy.ts";
 import { getRedeliveryDelay } from "../../shared/retry-policy.ts";
 import { getOwnerName } from "../../shared/rules/ids/owner-name.ts";
 import { OWNERS_MAX } from "../../shared/rules/parsing/rule-schema.ts";
-import { after, type EpochMs, epochMs, NEVER, soonest } from "../../shared/time.ts";
+import { after, type EpochMs, earlier, epochMs, NEVER, soonest } from "../../shared/time.ts";
 import { getCollector } from "./collector-calls.ts";
 import {
   type AccountUsage,
@@ -20,6 +20,7 @@ import {
   getSlotExpiry,
   recordCost,
   recordExpiredSlots,
+  recordFigures,
   recordGrant,
   recordSettlement,
   setBook,
@@ -116,11 +117,31 @@ export class UsageOwner implements OwnerExtension {
     return getRecordedCost(usage, request);
   }
 
+  /** The account keeps its names from the first message that has them, because a command by hash has none. */
+  onStep(account: Account, usageId: Command["usageId"], command: Command | undefined, now: EpochMs): void {
+    const { unrecorded, policy } = account;
+    const { chargedAt = now, forget } = (command?.action ?? {}) as { chargedAt?: EpochMs; forget?: true };
+    const usage =
+      getUsage(account) ??
+      (usageId && !forget ? this.#getOrCreate(account, usageId.rule, usageId.key) : undefined);
+
+    // An arriving account gets its names with the call that has fetched it.
+    if (usage !== undefined || command?.action.kind !== "arrive") {
+      account.unrecorded = undefined;
+    }
+    account.pluginData =
+      usage && unrecorded ? recordFigures(usage, unrecorded, earlier(chargedAt, now), policy, now) : usage;
+  }
+
   onCommand(account: Account, action: CommandAction, result: CommandResult, now: EpochMs): CommandResult {
     if (action.kind === "reset" && action.forget) {
       account.pluginData = undefined;
     }
     expireSlots(account, now);
+    // A refund that only changes the invoice has had an effect too.
+    if (account.unrecorded?.[0] && (getUsage(account) !== undefined || "refundable" in action)) {
+      return { ...result, found: true };
+    }
     if (action.kind === "charge" && action.usage !== undefined && result.turn?.state === "settled") {
       const usage = this.#getOrCreate(account, action.usage.rule, action.usage.key);
       account.pluginData = usage && recordCost(usage, action.amount, account.policy, now);

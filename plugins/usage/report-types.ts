@@ -12,6 +12,20 @@ export interface ClientUsage {
   readonly allowed: number;
   /** The total cost of the rejected requests. */
   readonly rejected: number;
+  /** The units that `refund` has cancelled in the period, even if they were charged in an earlier one. */
+  readonly refunded?: number;
+  /**
+   * The units that credits or top-ups have paid for, or that have made the balance negative, less those that a refund has
+   * returned.
+   */
+  readonly prepaid?: number;
+  /** The units of `charge` that neither the plan nor a purchase has covered, less those that were refunded. They are part of `billable`. */
+  readonly overage?: number;
+  /**
+   * The units that remain to be billed: `allowed − refunded − prepaid`. A refund for an earlier period can make it
+   * negative. These four fields are absent if version 0.11.0 or earlier has recorded some of the usage.
+   */
+  readonly billable?: number;
 }
 
 export interface UsageReport<By = "hour" | "day" | "month" | "period"> {
@@ -31,6 +45,8 @@ export interface UsageReport<By = "hour" | "day" | "month" | "period"> {
    * report fetches that usage for up to 500 clients, so repeat it for a past range until the field is gone.
    */
   readonly pending?: number;
+  /** The client's stored anchor, as ISO 8601 in UTC, if the report has used it. */
+  readonly anchor?: string;
   /** Present if the rule had too many clients, so that a client's usage may be too low. The wording can change. */
   readonly incomplete?: string;
   readonly usage: readonly ClientUsage[];

@@ -10,9 +10,11 @@ import {
   RETENTION_DAYS,
 } from "../../coordinator/plugin-data/usage-tables.ts";
 import type { Database } from "./database.ts";
+import type { BookedUsage } from "./logic/book.ts";
 import { type HourlyUsage, isHourExpired } from "./logic/ledger.ts";
 import { OTHERS } from "./logic/others.ts";
 import { USAGE_RESULT_ROWS_MAX } from "./logic/parts.ts";
+import { combineSplits, hasFigures, NO_SPLIT, type Split } from "./logic/split.ts";
 import type { HourChecksums, UsageQuery, UsageResultRow } from "./logic/usage-query.ts";
 import { addToChecksums, UsageChecksums } from "./usage-checksums.ts";
 import { UsageMonths } from "./usage-months.ts";
@@ -28,16 +30,19 @@ const SCANNED_CLIENTS_MAX = 2 * USAGE_RESULT_ROWS_MAX;
 const DATABASE_BYTES_MAX = 9_000_000_000;
 
 /**
- * Adds one hour of a client's usage to its day. Parameters: day, key, label, admitted, denied, hour. Only a new row has
- * just this usage.
+ * Adds one hour of a client's usage to its day. Parameters: day, key, label, admitted, denied, hour, and the empty
+ * split or NULL. Only a new row has just this usage.
  */
-const UPSERT_HOUR = `INSERT INTO usage VALUES (?1, ?2, ?3, ?4, ?5, json_object(?6, json_array(?4, ?5))) ON CONFLICT DO UPDATE SET label = COALESCE(?3, label), admitted = admitted + ?4, denied = denied + ?5, hours = json_set(hours, '$."' || ?6 || '"', json_array(COALESCE(hours -> ?6 ->> 0, 0) + ?4, COALESCE(hours -> ?6 ->> 1, 0) + ?5)) RETURNING admitted = ?4 AND denied = ?5 AS isNew`;
+const UPSERT_HOUR = `INSERT INTO usage VALUES (?1, ?2, ?3, ?4, ?5, json_object(?6, json_array(?4, ?5, json(?7)))) ON CONFLICT DO UPDATE SET label = COALESCE(?3, label), admitted = admitted + ?4, denied = denied + ?5, hours = json_set(hours, '$."' || ?6 || '"', json_array(COALESCE(hours -> ?6 ->> 0, 0) + ?4, COALESCE(hours -> ?6 ->> 1, 0) + ?5, json(IIF(hours -> ?6 IS NULL OR ?7 IS NULL, ?7, hours -> ?6 -> 2)))) RETURNING admitted = ?4 AND denied = ?5 AS isNew`;
 
 /** Adds allowed cost to a client's day. Parameters: day, key, label, admitted, all hours. */
 const UPSERT_DAY =
   "INSERT INTO usage VALUES (?1, ?2, ?3, ?4, 0, ?5) ON CONFLICT DO UPDATE SET label = COALESCE(?3, label), admitted = admitted + ?4, hours = ?5";
 
 type Row = Record<string, unknown>;
+
+/** The column `hours`, by the hour of the day. */
+type Hours = Record<number, readonly [admitted: number, denied: number, split?: Split | undefined]>;
 
 export class UsageDays {
   readonly #database: Database;
@@ -87,11 +92,10 @@ export class UsageDays {
   }
 
   add(usage: Iterable<HourlyUsage>): void {
-    for (const { hour, key, label = null, admitted, denied } of usage) {
+    for (const { hour, key, label = null, admitted, denied, split } of usage) {
       const day = Math.floor(hour / HOURS_PER_DAY);
-      const [row] = [
-        ...this.#database.exec(UPSERT_HOUR, day, key, label, admitted, denied, String(hour % HOURS_PER_DAY)),
-      ];
+      const values = [admitted, denied, String(hour % HOURS_PER_DAY), split ? "[]" : null];
+      const [row] = [...this.#database.exec(UPSERT_HOUR, day, key, label, ...values)];
       if (row?.isNew) {
         this.#countNewRow(day, key);
       }
@@ -102,31 +106,34 @@ export class UsageDays {
    * Adds one client's allowed cost by hour, with one write for each day. Unlike `add`, it also takes days that are
    * already part of their month's sums.
    */
-  addForClient(key: string, label: string | null, costs: ReadonlyMap<number, number>): void {
+  addForClient(key: string, label: string | null, costs: ReadonlyMap<number, BookedUsage>): void {
     const toDay = (hour: number): number => Math.floor(hour / HOURS_PER_DAY);
     for (const day of new Set(Array.from(costs.keys(), toDay))) {
       const [row] = this.#database.exec("SELECT hours FROM usage WHERE day = ? AND key = ?", day, key);
       if (row === undefined) {
         this.#countNewRow(day, key);
       }
-      const hours: Record<number, readonly [number, number]> = JSON.parse(String(row?.hours ?? "{}"));
+      const hours: Hours = JSON.parse(String(row?.hours ?? "{}"));
       let total = 0;
-      for (const [hour, cost] of costs) {
+      let totalSplit: Split | undefined = NO_SPLIT;
+      for (const [hour, [cost, split]] of costs) {
         if (toDay(hour) !== day) {
           continue;
         }
-        const [admitted, denied] = hours[hour % HOURS_PER_DAY] ?? [0, 0];
+        const [admitted, denied, splitBefore] = hours[hour % HOURS_PER_DAY] ?? [0, 0, NO_SPLIT];
         // A correction must not take more than there is, for example after an erasure.
         const added = Math.max(cost, -admitted);
-        hours[hour % HOURS_PER_DAY] = [admitted + added, denied];
+        hours[hour % HOURS_PER_DAY] = [admitted + added, denied, combineSplits(splitBefore, split)];
         total += added;
+        totalSplit = combineSplits(totalSplit, split);
       }
       this.#database.exec(UPSERT_DAY, day, key, label, total, JSON.stringify(hours));
-      if (day >= this.#firstUnsummedDay) {
+      // A late refund only marks the day of its charge, which must not rewrite a whole month.
+      if (day >= this.#firstUnsummedDay || (total === 0 && !hasFigures(totalSplit))) {
         continue;
       }
       this.#checksums.delete(day);
-      this.#months.add(getPeriodStart(day * HOURS_PER_DAY, "month"), [[key, total, 0, label]]);
+      this.#months.add(getPeriodStart(day * HOURS_PER_DAY, "month"), [[key, total, 0, label, totalSplit]]);
     }
   }
 
@@ -274,7 +281,7 @@ export class UsageDays {
 
   /** Returns a day's sums, sorted by key. */
   #selectDay(day: number, key: string | undefined): Iterable<Row> {
-    const select = "SELECT key, label, admitted, denied FROM usage WHERE day = ?";
+    const select = "SELECT key, label, admitted, denied, hours FROM usage WHERE day = ?";
     return key === undefined
       ? this.#database.exec(`${select} ORDER BY key`, day)
       : this.#database.exec(`${select} AND key = ?`, day, key);
@@ -292,7 +299,7 @@ export class UsageDays {
   ): Iterable<Row> {
     const isHourly = by === "hour";
     return this.#database.exec(
-      `SELECT usage.key, label, ${isHourly ? "24 * day + hour.key" : from} AS hour, SUM(hour.value ->> 0) AS admitted, SUM(hour.value ->> 1) AS denied FROM usage, json_each(hours) AS hour WHERE day = ? AND hour.key + 0 >= ? AND hour.key + 0 < ?${key === undefined ? "" : " AND usage.key = ?"} GROUP BY usage.key${isHourly ? ", hour.key" : ""} ORDER BY usage.key`,
+      `SELECT usage.key, label, ${isHourly ? "24 * day + hour.key" : from} AS hour, SUM(hour.value ->> 0) AS admitted, SUM(hour.value ->> 1) AS denied, json_group_array(json(hour.value)) AS hours FROM usage, json_each(usage.hours) AS hour WHERE day = ? AND hour.key + 0 >= ? AND hour.key + 0 < ?${key === undefined ? "" : " AND usage.key = ?"} GROUP BY usage.key${isHourly ? ", hour.key" : ""} ORDER BY usage.key`,
       ...[day, from - day * HOURS_PER_DAY, to - day * HOURS_PER_DAY],
       ...(key === undefined ? [] : [key]),
     );
@@ -312,8 +319,12 @@ function* splitRows(rows: Iterable<Row>): Iterable<readonly Row[]> {
   yield batch;
 }
 
-const parseSum = ({ key, admitted, denied, label = null }: Row): ClientUsageSum =>
-  [key, admitted, denied, label] as ClientUsageSum;
+const sumSplits = (hours: Hours): Split | undefined =>
+  Object.values(hours).reduce<Split | undefined>((sum, [, , split]) => combineSplits(sum, split), NO_SPLIT);
+
+/** Usage that is not in the table yet has `split` instead of `hours`. */
+const parseSum = ({ key, admitted, denied, label = null, hours, split }: Row): ClientUsageSum =>
+  [key, admitted, denied, label, hours ? sumSplits(JSON.parse(String(hours))) : split] as ClientUsageSum;
 
 /** The first hour of the next month. */
 function getNextMonthStart(hour: number): number {

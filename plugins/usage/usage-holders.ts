@@ -2,7 +2,7 @@
 
 import { DELETE_EXPIRED, ERASE_CLIENT } from "../../coordinator/plugin-data/usage-tables.ts";
 import type { Database } from "./database.ts";
-import { subtractEntries } from "./logic/book.ts";
+import { type BookedUsage, subtractEntries } from "./logic/book.ts";
 import type { HeldUsage, HeldUsageEntry } from "./logic/usage-query.ts";
 
 export type Holder = Pick<HeldUsage, "key" | "owner" | "account" | "version">;
@@ -43,8 +43,8 @@ export class UsageHolders {
     return [...this.#database.exec(query, key, account)][0];
   }
 
-  /** Stores a snapshot unless it is outdated. Returns the new cost by hour, which the caller must count. */
-  store(snapshot: HeldUsage): ReadonlyMap<number, number> {
+  /** Stores a snapshot unless it is outdated. Returns the new usage by hour, which the caller must count. */
+  store(snapshot: HeldUsage): ReadonlyMap<number, BookedUsage> {
     const { key, account, owner, version, at, entries } = snapshot;
     const previous = this.#read(snapshot);
     if (Number(previous?.version) > version) {

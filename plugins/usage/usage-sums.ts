@@ -1,8 +1,9 @@
 import { OTHERS } from "./logic/others.ts";
 import { USAGE_RESULT_ROWS_MAX } from "./logic/parts.ts";
+import { combineSplits, type Split } from "./logic/split.ts";
 
 /** The usage of one client. Lists of sums are sorted by key, so two lists can be merged in one pass. */
-export type ClientUsageSum = readonly [key: string, admitted: number, denied: number, label: string | null];
+export type ClientUsageSum = readonly [key: string, admitted: number, denied: number, label: string | null, split?: Split | undefined];
 
 /**
  * Thrown if a query result would need more memory than a Durable Object has, or than an isolate has that
@@ -24,15 +25,15 @@ export function mergeSums(
   const sums: ClientUsageSum[] = [];
   let index = 0;
   for (const sum of later) {
-    const [key, admitted, denied, label] = sum;
+    const [key, admitted, denied, label, split] = sum;
     let before = earlier[index];
     for (; before !== undefined && before[0] < key; before = earlier[index]) {
       sums.push(before);
       index += 1;
     }
     if (before?.[0] === key) {
-      const [, admittedBefore, deniedBefore, labelBefore] = before;
-      sums.push([key, admittedBefore + admitted, deniedBefore + denied, label ?? labelBefore]);
+      const [, admittedBefore, deniedBefore, labelBefore, splitBefore] = before;
+      sums.push([key, admittedBefore + admitted, deniedBefore + denied, label ?? labelBefore, combineSplits(splitBefore, split)]);
       index += 1;
     } else {
       sums.push(sum);

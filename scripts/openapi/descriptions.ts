@@ -486,11 +486,23 @@ const usageResult = [
     from,
     to,
     differs: [],
-    usage: [{ key: "key=user-42", hash: USAGE_HASH, from, allowed: 48_210, rejected: 12 }],
+    usage: [
+      {
+        key: "key=user-42",
+        hash: USAGE_HASH,
+        from,
+        allowed: 48_210,
+        rejected: 12,
+        refunded: 10,
+        prepaid: 200,
+        overage: 0,
+        billable: 48_000,
+      },
+    ],
   }),
   text(
     "text/csv",
-    `key,from,admitted,denied,pending,differs,hash\r\nkey=user-42,${from},48210,12,0,false,${USAGE_HASH}\r\n`,
+    `key,from,admitted,denied,pending,differs,hash,refunded,prepaid,overage,billable\r\nkey=user-42,${from},48210,12,0,false,${USAGE_HASH},10,200,0,48000\r\n`,
   ),
 ];
 const liveResult = [text("text/event-stream", `data: {"kind":"beat","at":${NOW}}\n\n`)];

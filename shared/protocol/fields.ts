@@ -23,3 +23,6 @@ export const flag = v.optional(v.boolean());
 /** A read-only array. */
 export const list = <Item>(item: v.GenericSchema<unknown, Item>): v.GenericSchema<unknown, readonly Item[]> =>
   v.array(item);
+
+/** The names of a rule and of its client in usage records, under which the owner records how usage is paid for. */
+export const usageIdSchema = v.optional(v.object({ rule: v.string(), key: hex(16) }));

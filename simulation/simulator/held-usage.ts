@@ -29,7 +29,11 @@ const FAULT_RATE = 0.2;
 /** Returns a description of the violation, if there is one. */
 export function runHeldUsage(random: Random, databases: readonly MemoryDatabase[]): string | undefined {
   const collectors = databases.map((database) => new Collector(database));
-  const isolates = ["a.1", "b.1"].map((source) => ({ source, seq: 0, handover: new Handover(KEY) }));
+  const isolates = ["a.1", "b.1"].map((source) => ({
+    source,
+    seq: 0,
+    handover: new Handover(RULE, KEY, true),
+  }));
   let usage = createAccountUsage(RULE, KEY, "owner");
   let now: EpochMs = epochMs(FIRST_HOUR * HOUR_MS);
   let [allowed, countedByIsolates] = [0, 0];

@@ -116,6 +116,20 @@ it("counts a finished job once, and shows the whole usage after a downgrade", as
   expect(await chargeJob("hal", "2", 100)).toEqual({ used: 3_500 });
 });
 
+it("bills the overage of a job, but not what credits have paid for or a refund has cancelled", async () => {
+  await signUp("joe");
+  await sendEvent("checkout.session.completed", createSession("joe", "joe"));
+  await chargeJob("joe", "1", 2_000);
+  await send("PUT", "/admin/accounts/joe/refunds/1", { credits: 100, chargedAt: new Date().toISOString() });
+
+  const { lines, totalCents } = JSON.parse((await send("GET", "/admin/accounts/joe/invoice")).text);
+  expect(lines.slice(1)).toEqual([
+    { description: "Credits used", credits: 2_000, cents: 0 },
+    { description: "Overage", credits: 400, cents: 80 },
+  ]);
+  expect(totalCents).toBe(80);
+});
+
 it("reserves a summary and its credits together, and charges its words", async () => {
   const { key } = await signUp("ida");
   const summarize = () => callApi(key, "summaries", { text: "Three short words. The rest is left out." });

@@ -170,6 +170,7 @@ it("a built-in plug-in whose hooks throw does not let requests pass", async () =
     record: fail,
     cut: fail,
     read: fail,
+    readRefundable: fail,
     erase: fail,
   };
   const broken: PluginDefinition = {

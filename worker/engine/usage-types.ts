@@ -9,8 +9,8 @@ type Time = Date | number | string;
 /** The options of `limiter.usage`. Without `at`, `from` and `to`, it reports the current period. */
 export interface UsageOptions {
   /**
-   * The anchor that the key's requests have. Without it, periods follow the rule's calendar window. If the rule
-   * has none, they are calendar months in UTC.
+   * The anchor that the key's requests have. The default is the key's stored anchor, unless you pass `at`. That one can
+   * change or expire, so pass it for an invoice. Without an anchor, periods follow the rule's calendar window, or else the months of UTC.
    */
   readonly anchor?: Time | null | undefined;
   /** Any time in the period to report. It cannot be combined with `from` or `to`. */
@@ -57,6 +57,22 @@ export interface UsageResult {
   readonly allowed: number;
   /** The total cost of the rejected requests. */
   readonly rejected: number;
+  /** The units that `refund` has cancelled in the period, even if they were charged in an earlier one. */
+  readonly refunded?: number;
+  /**
+   * The units that credits or top-ups have paid for, or that have made the balance negative, less those that a refund has
+   * returned.
+   */
+  readonly prepaid?: number;
+  /** The units of `charge` that neither the plan nor a purchase has covered, less those that were refunded. They are part of `billable`. */
+  readonly overage?: number;
+  /**
+   * The units that remain to be billed: `allowed − refunded − prepaid`. A refund for an earlier period can make it
+   * negative. These four fields are absent if version 0.11.0 or earlier has recorded some of the usage.
+   */
+  readonly billable?: number;
+  /** The key's stored anchor, as Unix time in milliseconds, if the report has used it. */
+  readonly anchor?: number;
   /**
    * True if you can bill by these numbers, which then never change. That is a minute after the period's end,
    * or up to an hour more if the period does not end on a full hour of UTC. It stays false while a Durable

@@ -18,13 +18,6 @@ export function warnOnce(event: "plan-mismatch" | "ineffective-call", { name }: 
   writeLog("warn", () => ({ event, rule: name, problem }));
 }
 
-export const warnMissingPlan = (rule: Rule): void =>
-  warnOnce(
-    "plan-mismatch",
-    rule,
-    "peek got no plan for a client that has one, so it reports the rule's own limit. Pass the client's plan",
-  );
-
 /** @param rule the variant for the listed plan */
 export const warnPlanCase = (rule: Rule): void =>
   warnOnce(

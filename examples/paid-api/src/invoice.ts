@@ -1,7 +1,7 @@
 /** Builds the invoice of one billing period from the account's plans and the usage that Onecount has recorded. */
 import type { Account } from "./accounts.js";
 import { limiter } from "./limiter.js";
-import { PLANS, type Plan } from "./plans.js";
+import { OVERAGE_CENTS, PLANS, type Plan } from "./plans.js";
 
 export interface InvoiceLine {
   readonly description: string;
@@ -40,7 +40,13 @@ async function listPlans(db: D1Database, { id }: Account, start: number, end: nu
 
 /** @param at any time in the billing period. The default is now. */
 export async function buildInvoice(db: D1Database, account: Account, at?: string): Promise<Invoice> {
-  const { start, end, allowed, final } = await limiter.usage("credits", account.id, {
+  const {
+    start,
+    end,
+    allowed,
+    overage = 0,
+    final,
+  } = await limiter.usage("credits", account.id, {
     anchor: account.anchor,
     at,
   });
@@ -50,8 +56,11 @@ export async function buildInvoice(db: D1Database, account: Account, at?: string
       description: `Plan: ${plan}`,
       cents: Math.round(PLANS[plan].feeCents * share),
     })),
-    // The plan's fee or a purchase has already paid for these credits. A job's overage is free.
     { description: "Credits used", credits: allowed, cents: 0 },
+    // The plan's fee or a purchase has paid for all other credits. A refund of earlier overage makes this negative.
+    ...(overage === 0
+      ? []
+      : [{ description: "Overage", credits: overage, cents: Math.round(overage * OVERAGE_CENTS) }]),
   ];
   const totalCents = lines.reduce((sum, { cents }) => sum + cents, 0);
   return { start: new Date(start), end: new Date(end), final, lines, totalCents };

@@ -6,6 +6,9 @@ export const PLANS = {
   enterprise: { feeCents: 50_000, quota: "unlimited" },
 } as const;
 
+/** The price of each credit of a finished job that neither the quota nor bought credits cover. */
+export const OVERAGE_CENTS = 0.2;
+
 export type Plan = keyof typeof PLANS;
 
 export const isPlan = (value: unknown): value is Plan =>

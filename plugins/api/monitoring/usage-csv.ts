@@ -8,7 +8,13 @@ interface UsageCsvRow {
   readonly from: string;
   readonly allowed: number;
   readonly rejected: number;
+  readonly refunded?: number | undefined;
+  readonly prepaid?: number | undefined;
+  readonly overage?: number | undefined;
+  readonly billable?: number | undefined;
 }
+
+export const INVOICE_FIELDS = ["refunded", "prepaid", "overage", "billable"] as const;
 
 interface UsageCsvReport {
   readonly usage: readonly UsageCsvRow[];
@@ -30,8 +36,11 @@ export function toCsv({ usage, pending = 0, differs }: UsageCsvReport): string {
     return /[",;]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
   };
   const differing = differs && new Set(differs);
-  const rows = usage.map(({ key, hash, from, allowed, rejected }) =>
-    [formatKey(key), from, allowed, rejected, pending, differing?.has(from) ?? "unknown", hash].join(","),
+  const rows = usage.map(({ key, hash, from, allowed, rejected, ...figures }) =>
+    [
+      [formatKey(key), from, allowed, rejected, pending, differing?.has(from) ?? "unknown", hash],
+      INVOICE_FIELDS.map((field) => figures[field]),
+    ].join(","),
   );
-  return ["key,from,admitted,denied,pending,differs,hash", ...rows, ""].join("\r\n");
+  return [`key,from,admitted,denied,pending,differs,hash,${INVOICE_FIELDS}`, ...rows, ""].join("\r\n");
 }

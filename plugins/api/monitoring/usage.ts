@@ -13,7 +13,7 @@ import {
   splitRange,
   type UsageSource,
 } from "../../usage/periods.ts";
-import { fetchUsageReport, formatTime, type Period } from "../../usage/report.ts";
+import { fetchUsageReport, formatTime, type Period, toClientUsage } from "../../usage/report.ts";
 import type { ClientUsage, UsageReport } from "../../usage/report-types.ts";
 import { checkQueryParameters, parsePeriodQuery, USAGE_PARAMETERS } from "../http/query-schemas.ts";
 
@@ -66,7 +66,7 @@ async function fetchUsageByPeriod(
     );
     pending = Math.max(pending, period.pending);
     isCapped ||= period.isCapped;
-    usage = usage.concat(clients);
+    usage = usage.concat(clients.map(toClientUsage));
     if (usage.length > USAGE_RESULT_ROWS_MAX) {
       throw new BadRequest(
         `the report has more than ${USAGE_RESULT_ROWS_MAX} rows; choose a shorter range, or one "key"`,

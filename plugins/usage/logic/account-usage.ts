@@ -1,8 +1,9 @@
 /**
- * What an owner records in an account's `pluginData`: the grants of slow clients, charges, and the settled cost of
- * reservations. Each function returns its input if the row need not change.
+ * What an owner records in an account's `pluginData`: the grants of slow clients, charges, the settled cost of
+ * reservations, and how usage is paid for. Each function returns its input if the row need not change.
  */
 import { getCalendarWindow } from "../../../shared/calendar.ts";
+import type { Figures } from "../../../shared/owner/account.ts";
 import type { ActionByKind } from "../../../shared/protocol/commands.ts";
 import type { GrantReply, LeaseRequest } from "../../../shared/protocol/messages.ts";
 import type { RulePolicy } from "../../../shared/protocol/policy.ts";
@@ -15,9 +16,10 @@ import {
   NEVER,
   soonest,
 } from "../../../shared/time.ts";
-import { addToBook, type Book, openBook } from "./book.ts";
+import { addToBook, type Book, type BookedUsage, openBook } from "./book.ts";
 import { getPeriodStartLog, isPeriodStartHour } from "./collectors.ts";
 import { HOUR_MS, toEpochHour } from "./parts.ts";
+import { NO_SPLIT, type Split } from "./split.ts";
 
 const DAY: DurationMs = durationMs(24 * HOUR_MS);
 
@@ -84,8 +86,14 @@ const addUsage = (
   hour: number,
   cost: number,
   now: EpochMs,
-): AccountUsage =>
-  cost === 0 ? usage : setBook(usage, log, addToBook(getBook(usage, log), hour, cost, now));
+  split: Split = NO_SPLIT,
+): AccountUsage => {
+  if (cost === 0 && split.every((figure) => figure === 0)) {
+    return usage;
+  }
+  const added: BookedUsage = split.some(Number.isNaN) ? [cost] : [cost, split];
+  return setBook(usage, log, addToBook(getBook(usage, log), hour, added, now));
+};
 
 function findGrant(
   { grants }: AccountUsage,
@@ -214,9 +222,26 @@ export function recordCost(
   cost: number,
   { calendar }: RulePolicy,
   now: EpochMs,
+  split?: Split,
 ): AccountUsage {
   const logs = isPeriodStartHour(calendar, now) ? [usage.rule, getPeriodStartLog(usage.rule)] : [usage.rule];
-  return logs.reduce((next, log) => addUsage(next, log, toEpochHour(now), cost, now), usage);
+  return logs.reduce((next, log) => addUsage(next, log, toEpochHour(now), cost, now, split), usage);
+}
+
+/** @param chargedAt the time of the charge, if the figures have a refund */
+export function recordFigures(
+  usage: AccountUsage,
+  figures: Figures,
+  chargedAt: EpochMs,
+  policy: RulePolicy,
+  now: EpochMs,
+): AccountUsage {
+  // A book keeps increases and corrections apart.
+  const recorded = [Math.max, Math.min].reduce(
+    (next, clamp) => recordCost(next, 0, policy, now, figures.map((figure) => clamp(0, figure)) as never),
+    usage,
+  );
+  return addUsage(recorded, usage.rule, toEpochHour(chargedAt), 0, now, [0, 0, 0, figures[0]]);
 }
 
 /** Returns when to deliver next: shortly after midnight UTC, or after the hour in which the client's period ends. */

@@ -14,6 +14,7 @@
  */
 
 import type { EpochMs } from "../../../shared/time.ts";
+import { combineSplits, NO_SPLIT, type Split, subtractSplit } from "./split.ts";
 import type { HeldUsageEntry } from "./usage-query.ts";
 
 export interface Book {
@@ -39,20 +40,23 @@ export function openBook(book: Book | undefined, now: EpochMs): Book {
   return { id: version, version, state: "opening", dueAt: now, entries: [] };
 }
 
-/** @param cost is negative for a correction */
-export function addToBook(previous: Book | undefined, hour: number, cost: number, now: EpochMs): Book {
+/** Usage that an owner has recorded, or that a snapshot has gained. */
+export type BookedUsage = readonly [cost: number, split?: Split | undefined];
+
+const isCorrection = (cost: number, split: Split = NO_SPLIT): boolean => [cost, ...split].some((one = 0) => one < 0);
+
+/** @param usage no number in it is positive if it is a correction */
+export function addToBook(previous: Book | undefined, hour: number, [cost, split]: BookedUsage, now: EpochMs): Book {
   const book = openBook(previous, now);
   const version = getNextVersion(book, now);
   const index = book.entries.findLastIndex(
-    ([, entryHour, entryCost]) => entryHour === hour && entryCost > 0 === cost > 0,
+    ([, entryHour, ...entry]) => entryHour === hour && isCorrection(...entry) === isCorrection(cost, split),
   );
-  const [id, , before] = book.entries[index] ?? [version, hour, 0];
-  const entries = book.entries.toSpliced(index < 0 ? book.entries.length : index, 1, [
-    id,
-    hour,
-    before + cost,
-  ]);
-  return { ...book, version, entries };
+  const [id, , before, splitBefore] = book.entries[index] ?? [version, hour, 0, NO_SPLIT];
+  const sum = combineSplits(splitBefore, split);
+  // JSON would turn a missing split into `null`.
+  const entry: HeldUsageEntry = sum ? [id, hour, before + cost, sum] : [id, hour, before + cost];
+  return { ...book, version, entries: book.entries.toSpliced(index < 0 ? book.entries.length : index, 1, entry) };
 }
 
 /** Returns the book to deliver when its delivery is due. It has to be stored first. */
@@ -69,22 +73,25 @@ export function confirmDelivery(book: Book, sent: Book, dueAt: EpochMs): Book | 
   if (book.state === "closing") {
     return undefined;
   }
-  const delivered = new Map(sent.entries.map(([id, , cost]) => [id, cost]));
-  const entries = book.entries.filter(([id, , cost]) => delivered.get(id) !== cost);
+  const delivered = new Set(sent.entries.map(String));
+  const entries = book.entries.filter((entry) => !delivered.has(String(entry)));
   return { ...book, state: "open", dueAt, entries };
 }
 
-/** Returns the cost by hour that a snapshot's entries have gained since an earlier snapshot. */
+/** Returns the usage by hour that a snapshot's entries have gained since an earlier snapshot. */
 export function subtractEntries(
   entries: readonly HeldUsageEntry[],
   earlier: readonly HeldUsageEntry[],
-): ReadonlyMap<number, number> {
-  const counted = new Map(earlier.map(([id, , cost]) => [id, cost]));
-  const costs = new Map<number, number>();
-  for (const [id, hour, cost] of entries) {
-    if (cost !== counted.get(id)) {
-      costs.set(hour, (costs.get(hour) ?? 0) + cost - (counted.get(id) ?? 0));
+): ReadonlyMap<number, BookedUsage> {
+  const counted = new Map(earlier.map((entry) => [entry[0], entry]));
+  const gained = new Map<number, BookedUsage>();
+  for (const entry of entries) {
+    const [id, hour, cost, split] = entry;
+    if (String(entry) !== String(counted.get(id))) {
+      const [, , countedCost, countedSplit] = counted.get(id) ?? [id, hour, 0, NO_SPLIT];
+      const [sum, splitSum] = gained.get(hour) ?? [0, NO_SPLIT];
+      gained.set(hour, [sum + cost - countedCost, combineSplits(splitSum, subtractSplit(split, countedSplit))]);
     }
   }
-  return costs;
+  return gained;
 }

@@ -3,6 +3,7 @@
  * same parts have the same counts.
  */
 import type { AckedSeqs, UsagePart } from "./parts.ts";
+import { NO_SPLIT, type Split } from "./split.ts";
 
 export type SourcePositions = Readonly<Record<string, readonly [seq: number, hour: number]>>;
 
@@ -13,6 +14,8 @@ export interface HourlyUsage {
   readonly hour: number;
   admitted: number;
   denied: number;
+  /** It is empty or missing, because only owners know how usage is paid for. */
+  split?: Split | undefined;
 }
 
 /**
@@ -64,9 +67,9 @@ export class Ledger {
     });
   }
 
-  count({ hour, rows }: UsagePart): void {
+  count({ hour, rows, hasSplit }: UsagePart): void {
     for (const [key, admitted, denied, label] of rows) {
-      this.#add(hour, key, admitted, denied, label);
+      this.#add({ key, label, hour, admitted, denied, split: hasSplit ? NO_SPLIT : undefined });
     }
   }
 
@@ -80,16 +83,18 @@ export class Ledger {
     return false;
   }
 
-  #add(hour: number, key: string, admitted: number, denied: number, label: string | undefined): void {
+  #add(usage: HourlyUsage): void {
+    const { hour, key, admitted, denied, label, split } = usage;
     const name = `${hour} ${key}`;
     const known = this.#pending.get(name);
     if (known === undefined) {
-      this.#pending.set(name, { key, label, hour, admitted, denied });
+      this.#pending.set(name, usage);
       return;
     }
     known.admitted += admitted;
     known.denied += denied;
     known.label = label ?? known.label;
+    known.split &&= split;
   }
 
   /** Counts that are not in the final table yet. */

@@ -36,6 +36,8 @@ export interface UsagePart {
    */
   readonly since?: number;
   readonly rows: readonly UsagePartRow[];
+  /** Owners record how this usage is paid for (`split.ts`). A hub or a collector of version 0.11.0 drops the field. */
+  readonly hasSplit?: boolean | undefined;
 }
 
 /** Parts of the rules with this name. */
@@ -64,6 +66,7 @@ const partSchema = v.object({
   hour: count,
   since: v.exactOptional(count),
   rows: v.array(rowSchema),
+  hasSplit: flag,
 });
 const rulePartsSchema = v.object({ rule: v.string(), parts: v.array(partSchema), isUrgent: flag });
 const ackSchema = v.object({ usage: v.record(v.string(), count) });

@@ -133,7 +133,7 @@ export class UsageBuffer {
     for (let from = 0; from < rows.length; from += ROWS_MAX) {
       this.#seq += 1;
       const part = { source: this.#source, seq: this.#seq, hour: this.#hour, since: this.#since };
-      this.#unacked.push({ ...part, rows: rows.slice(from, from + ROWS_MAX) });
+      this.#unacked.push({ ...part, rows: rows.slice(from, from + ROWS_MAX), hasSplit: true });
     }
     this.#hasOpenPart = false;
     // Reset the table to evict one-off clients. A backlogged isolate keeps them, so that it tracks no new

@@ -7,7 +7,7 @@ export interface UsageHandover {
   /** The client's key in usage records. */
   readonly usageKey: string;
   /** Returns the fields to add to a new lease request. */
-  getFields(seq: number, isOnce: boolean): Pick<LeaseRequest, "usageKey" | "usageSpent">;
+  getFields(seq: number, isOnce: boolean): Pick<LeaseRequest, "usageId" | "usageKey" | "usageSpent">;
   /** Called when a grant is accepted, with the cost that the owner has recorded. */
   onGrant(seq: number, recorded: number): void;
   /** Called for an allowed request. Returns true if the owner has recorded its cost. */

@@ -16,6 +16,10 @@ export function forgetClient(account: Account, now: EpochMs): void {
   applyOverride(account, { kind: "override", limit: null }, now);
   account.topUp = undefined;
   account.credits = undefined;
+  account.overage = undefined;
+  account.unrecorded = undefined;
+  account.lastRequest = undefined;
+  account.lastCost = undefined;
   account.transfers = undefined;
   account.idempotency = undefined;
   account.notes = undefined;

@@ -15,8 +15,10 @@ import { getCapacity } from "../../rules/bounds/capacity.ts";
 import { LIMIT_MAX } from "../../rules/parsing/rule-schema.ts";
 import { type EpochMs, earlier, epochMs, later, NEVER } from "../../time.ts";
 import type { Account } from "../account.ts";
+import { cancelOverage, clearOverage } from "../billing/overage.ts";
+import { addFigures, countOwnUsage, notePrepaid, omitFromInvoice } from "../billing/payments.ts";
 import { type Balance, deposit, withdraw } from "../credits/balance.ts";
-import { acceptCounter, getBalance, openCredits, refundCredits } from "../credits/credits.ts";
+import { acceptCounter, getBalance, getDebt, openCredits, refundCredits } from "../credits/credits.ts";
 import { releaseLot } from "../credits/reservations.ts";
 import type { Credits } from "../credits/state.ts";
 import { updateTransferLog } from "../credits/transfer-log.ts";
@@ -68,7 +70,7 @@ export function applyAdjustment(account: Account, adjustment: Adjustment, now: E
   const { type, amount } = adjustment;
   recordIdempotencyKey(account, adjustment, now);
   if (type === "refund" || type === "refund-charge") {
-    applyRefund(account, amount, now, adjustment.chargedAt);
+    applyRefund(account, amount, now, adjustment);
     return;
   }
   const { expiresAt = FOREVER } = adjustment;
@@ -78,7 +80,7 @@ export function applyAdjustment(account: Account, adjustment: Adjustment, now: E
   if (type === "top-up") {
     applyTopUp(account, amount, now);
   } else if (type === "set-count") {
-    setCount(account, amount, now);
+    omitFromInvoice(account, now, () => setCount(account, amount, now));
   } else {
     account.credits = adjustCredits(account, adjustment, now);
   }
@@ -99,9 +101,12 @@ export function applyAdjustment(account: Account, adjustment: Adjustment, now: E
   rearmWarnings(account, now);
 }
 
-export function applyTopUp(account: Account, amount: number, now: EpochMs): void {
-  const { topUp } = account;
-  account.topUp = { amount: (topUp?.amount ?? 0) + amount, at: later(now, topUp?.at ?? now) };
+/** @param used the part of the amount that has paid for usage which the counter already has */
+export function applyTopUp(account: Account, amount: number, now: EpochMs, used = 0): void {
+  notePrepaid(account, now);
+  const { amount: before = 0, at = now, spent = 0 } = account.topUp ?? {};
+  const base = Math.max(0, countOwnUsage(account, now) - spent - used);
+  account.topUp = { amount: before + amount, at: later(now, at), spent: spent + used, base };
 }
 
 /** Returns the account's credits after the adjustment. */
@@ -110,7 +115,8 @@ function adjustCredits(account: Account, adjustment: Adjustment, now: EpochMs): 
   const credits = openCredits(account, stamp, now);
   const withBalance = (balance: Balance): Credits => ({ ...credits, lots: balance.lots, owed: balance.owed });
   if (type === "add-credits") {
-    return withBalance(deposit(credits, [{ amount, until }], now));
+    const purchase = amount > 0 && { spent: 0, warned: undefined };
+    return { ...withBalance(deposit(credits, [{ amount, until }], now)), ...purchase };
   }
   // Credits that have expired are gone already. Other credits must not be taken in their place.
   if (type === "remove-credits") {
@@ -163,6 +169,8 @@ export function hasOnlySetCount(account: Account, count: number, now: EpochMs): 
 /** Forgets all usage up to now, including the usage that isolates have not reported yet. Their leases stay valid. */
 export function clearUsage(account: Account, now: EpochMs): void {
   account.slots.length = 0;
+  account.topUp &&= { ...account.topUp, spent: 0, base: 0 };
+  account.overage = clearOverage(account);
   account.setCount = undefined;
   account.carried = account.carried && { ...account.carried, amount: 0 };
   account.forgivenUntil = epochMs(now + 1);
@@ -174,11 +182,16 @@ export function clearUsage(account: Account, now: EpochMs): void {
   acceptCounter(account, true);
 }
 
-/** @param chargedAt when the cost was charged. Without it, the refund applies to the newest usage. */
-export function applyRefund(account: Account, cost: number, now: EpochMs, chargedAt?: EpochMs): void {
+/** Without `chargedAt`, the refund applies to the newest usage. */
+export function applyRefund(
+  account: Account,
+  cost: number,
+  now: EpochMs,
+  { chargedAt, refundable }: Pick<Adjustment, "chargedAt" | "refundable"> = {},
+): void {
   const { policy } = account;
   const at = alignChargeTime(account, earlier(chargedAt ?? now, now), now);
-  const { hasFixedWindows } = ALGORITHMS[policy.algorithm];
+  const { hasFixedWindows, refillsEvenly } = ALGORITHMS[policy.algorithm];
   const isCurrent = getPeriodEnd(policy, at) > now;
   if (isCurrent || !hasFixedWindows) {
     chargeUnreported(account, cost, now);
@@ -191,7 +204,25 @@ export function applyRefund(account: Account, cost: number, now: EpochMs, charge
       refundUsageAt(account.slots, { at, cost }, getQuota(account), now);
     }
   };
-  refundCredits(account, { at, cost }, lowerLog, now);
+
+  notePrepaid(account, now);
+  const count = countUsage(account, [], now);
+  const overage = cancelOverage(
+    account,
+    at,
+    Math.max(0, cost - (isCurrent ? getDebt(account, now) : 0)),
+    now,
+  );
+  refundCredits(account, { at, cost }, lowerLog, now, overage);
+
+  // The counter cannot say how much usage there was once that has expired, or has been reset.
+  const mayHaveExpired = chargedAt !== undefined && (!isCurrent || refillsEvenly);
+  const refunded = Math.max(
+    count - countUsage(account, [], now),
+    overage - notePrepaid(account, now),
+    refundable ?? (mayHaveExpired ? cost : 0),
+  );
+  addFigures(account, Math.min(cost, refunded), 0, 0);
 }
 
 /**

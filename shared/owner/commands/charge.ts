@@ -10,9 +10,11 @@ import { LIMIT_MAX } from "../../rules/parsing/rule-schema.ts";
 import { type EpochMs, later } from "../../time.ts";
 import type { Account } from "../account.ts";
 import { inspectAccount } from "../account-status.ts";
-import { chargeAvailableCredits, chargeCredits, isSpendingCreditsEarly } from "../credits/credits.ts";
+import { addOverage, countClaimedQuota } from "../billing/overage.ts";
+import { notePrepaid } from "../billing/payments.ts";
+import { chargeAvailableCredits, getBalance, isSpendingCreditsEarly } from "../credits/credits.ts";
 import { advanceAccount, chargeAccount } from "../quota/charges.ts";
-import { countUsage, getQuota } from "../quota/quota.ts";
+import { countUsage, getOwnLimit, getQuota } from "../quota/quota.ts";
 
 /** Without this bound, charges could add up to a number that the row cannot store. */
 export const validateCharge = (account: Account, cost: number, now: EpochMs): CommandRefusal | undefined =>
@@ -22,10 +24,20 @@ export const validateCharge = (account: Account, cost: number, now: EpochMs): Co
 
 export function applyCharge(account: Account, cost: number, now: EpochMs): void {
   advanceAccount(account, now);
-  chargeCredits(account, now);
+  notePrepaid(account, now);
+  const getCredits = (): number => (account.credits ? getBalance(account.credits) : 0);
+  const { burst = getOwnLimit(account) } = getQuota(account);
+  const covered = Math.max(0, burst - countClaimedQuota(account, now)) + getCredits();
+
   // A reset forgives the usage of its own millisecond, but not a charge that follows it.
   chargeAccount(account, { at: later(now, account.forgivenUntil), cost }, now, false);
   chargeAvailableCredits(account, now);
+  notePrepaid(account, now);
+
+  const overage = cost - covered + getCredits();
+  if (overage > 0) {
+    addOverage(account, overage, now);
+  }
 }
 
 /** Revokes the leases if a charge has taken their quota. Returns true if that has to be announced. */

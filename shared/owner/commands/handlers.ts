@@ -20,6 +20,7 @@ import { acquireSlot, type QueueOutcome, refundLostSlot, settleSlot } from "../q
 import { noteAnchor } from "../quota/anchor.ts";
 import { adoptRuleChange } from "../quota/change.ts";
 import { expireOverdue } from "../quota/charges.ts";
+import { describeLastRequest, noteRequest } from "../quota/last-request.ts";
 import { getUsedQuota } from "../quota/quota.ts";
 import { applyRequestLimit, viewAccount } from "../quota/request-limit.ts";
 import {
@@ -39,6 +40,7 @@ import {
   commitChange,
   confirmUnchanged,
   getBanEffect,
+  getRefundLimit,
   isReleased,
   keepLimitAndAnchor,
   keepPlan,
@@ -71,10 +73,17 @@ export function handlePeek(
   }
   // Otherwise an expired reservation would be shown as held until the next lease request.
   expireOverdue(account, now);
-  const result = peek(viewAccount(account, request, now), cost, now);
-  const omitsPlan = result.plan === undefined && account.policy.plan !== undefined;
-  const isSetCount = cost !== undefined && hasOnlySetCount(account, result.count, now);
-  return replyUnchanged({ ...result, ...(omitsPlan && { omitsPlan }), ...(isSetCount && { isSetCount }) });
+  const view = viewAccount(account, request, now);
+  const result = peek(view, cost, now);
+  if (cost === undefined) {
+    return replyUnchanged(result);
+  }
+  return replyUnchanged({
+    ...result,
+    lastRequest: describeLastRequest(account, now),
+    anchor: view.policy.calendar?.anchor,
+    ...(hasOnlySetCount(account, result.count, now) && { isSetCount: true }),
+  });
 }
 
 export function handleAcquire(
@@ -84,12 +93,13 @@ export function handleAcquire(
   now: EpochMs,
 ): CommandOutcome {
   const isLimitChanged = applyRequestLimit(account, command, now);
+  const isNoted = noteRequest(account, command, now);
   const isRefunded =
     command.call.isRepeat === true && refundLostSlot(account, action, command.call.sentAt, now);
   return replyWithSlot(
     account,
     acquireSlot(account, action, command, now),
-    isLimitChanged || isRefunded,
+    isLimitChanged || isNoted || isRefunded,
     now,
   );
 }
@@ -338,8 +348,7 @@ function commitRefund(
   effect: Pick<CommandResult, "found">,
   now: EpochMs,
 ): CommandOutcome {
-  // A refund does not replace the client's plan, but its reply describes the plan that it names, if any.
-  const request = command.codeLimit === undefined ? keepPlan(account, command) : command;
+  const request = getRefundLimit(account, command);
   const buildResult = () => ({ ...peek(viewAccount(account, request, now), 1, now), ...effect });
   return commitChange(account, command, getRefundTriggers(account, before, now), buildResult, now);
 }

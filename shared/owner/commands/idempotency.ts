@@ -29,6 +29,9 @@ export function checkIdempotencyKey(
   if (id === undefined) {
     return undefined;
   }
+  if (adjustment.isDuplicate) {
+    return "duplicate";
+  }
   const records = listRecords(account, now);
   const movedId = getMovedId(id, type);
   const moved = records.find((record) => record[0] === movedId);
@@ -39,10 +42,12 @@ export function checkIdempotencyKey(
   if (known !== undefined) {
     return known[1] === type && known[2] === amount ? "duplicate" : "key-reused";
   }
-  // Each type has its own maximum, so that many refunds cannot prevent a paid top-up.
-  const isFull = records.filter((record) => record[1] === type).length >= IDEMPOTENCY_KEYS_MAX;
-  return isFull ? "too-many-keys" : undefined;
+  return type !== "refund" && isFull(records, type) ? "too-many-keys" : undefined;
 }
+
+/** Each type has its own maximum. The runtime layer stores the keys of further refunds, as it does those of charges. */
+const isFull = (records: readonly IdempotencyRecord[], type: string): boolean =>
+  records.filter((record) => record[1] === type).length >= IDEMPOTENCY_KEYS_MAX;
 
 /** Names the record that stays behind when a purchase moves to another counter, so that a repeat is still a duplicate. */
 export const getMovedId = (id: string, type: string): string => `${type} ${id}`;
@@ -50,7 +55,7 @@ export const getMovedId = (id: string, type: string): string => `${type} ${id}`;
 /** Records an adjustment's key, if it has one, and drops the expired keys. */
 export function recordIdempotencyKey(account: Account, adjustment: Adjustment, now: EpochMs): void {
   const { id, amount, expiresAt = FOREVER } = adjustment;
-  if (id === undefined) {
+  if (id === undefined || isFull(listRecords(account, now), getOperation(adjustment))) {
     return;
   }
   const until = later(after(now, IDEMPOTENCY_TTL), getPeriodEnd(account.policy, now));

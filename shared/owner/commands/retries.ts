@@ -17,6 +17,7 @@ import {
   type CommandOutcome,
   commitChange,
   getBanEffect,
+  getRefundLimit,
   keepLimitAndAnchor,
   replyUnchanged,
   type StateBeforeChange,
@@ -71,7 +72,7 @@ export const retryReset: RetryHandler = createChangeRetry(({ wasBanned, wasOverL
 
 /** @param getView returns the account under the limit that the reply describes */
 const createAdjustmentRetry =
-  (getView: typeof viewAccount): RetryHandler =>
+  (getView: (account: Account, command: Command, now: EpochMs) => Account): RetryHandler =>
   (account, command, outcome, now) => {
     beginChange(account, keepLimitAndAnchor(command), now);
     const buildResult = (): CommandResult => ({
@@ -84,7 +85,9 @@ const createAdjustmentRetry =
 
 export const retryAdjustment: RetryHandler = createAdjustmentRetry((account) => account);
 
-export const retryRefund: RetryHandler = createAdjustmentRetry(viewAccount);
+export const retryRefund: RetryHandler = createAdjustmentRetry((account, command, now) =>
+  viewAccount(account, getRefundLimit(account, command), now),
+);
 
 export const retryCharge: RetryHandler = (account, command, isDuplicate, now) => {
   beginChange(account, keepLimitAndAnchor(command), now);

@@ -26,6 +26,10 @@ export interface CommandOutcome {
 export const keepPlan = ({ policy }: Account, command: Command): StatedLimit =>
   command.rule.plan === policy.plan ? command : { ...command, keepsLimit: true };
 
+/** A refund does not replace the client's plan, but its reply describes the plan that it names, if any. */
+export const getRefundLimit = (account: Account, command: Command): StatedLimit =>
+  command.codeLimit === undefined ? keepPlan(account, command) : command;
+
 /** A repeated command may arrive late, so the plan and the anchor that it states may be outdated. */
 export const keepLimitAndAnchor = (command: Command): StatedLimit => ({
   ...command,

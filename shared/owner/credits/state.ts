@@ -24,6 +24,8 @@ const periodSchema = v.object({
   paid: lotsSchema,
   /** The part of `paid` that returns if grants or leases turn out to be unused. */
   returnable: count,
+  /** The sum of `paid` that `billing/payments.ts` has noted. Version 0.11.0 drops it. */
+  noted: v.optional(count),
 });
 export type CreditPeriod = Readonly<v.InferOutput<typeof periodSchema>>;
 
@@ -33,6 +35,8 @@ export const creditsSchema = v.object({
   periods: v.pipe(v.array(periodSchema), v.minLength(1)),
   stamp: stampSchema,
   imported: v.optional(v.array(count)),
+  spent: v.optional(count),
+  warned: v.optional(v.number()),
 });
 
 /** Never changed in place, because views of an account share it. */
@@ -43,4 +47,8 @@ export interface Credits extends Balance {
   readonly stamp?: Stamp | undefined;
   /** The times in the stamps of the balances that were imported into this one. */
   readonly imported?: readonly number[] | undefined;
+  /** The credits that were spent since the last purchase. */
+  readonly spent?: number | undefined;
+  /** The highest level of `warn_at` that was announced for them, under a limit of 0. */
+  readonly warned?: number | undefined;
 }

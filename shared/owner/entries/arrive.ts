@@ -13,6 +13,7 @@ import type { RulePolicy } from "../../protocol/policy.ts";
 import { hashVersion } from "../../rules/ids/rule-versions.ts";
 import type { EpochMs } from "../../time.ts";
 import { type Account, getParcel } from "../account.ts";
+import { clearOverage } from "../billing/overage.ts";
 import { getDebt } from "../credits/credits.ts";
 import { getAlgorithm } from "../quota/algorithms.ts";
 import { noteAnchor } from "../quota/anchor.ts";
@@ -81,6 +82,8 @@ export function arrive(
     now,
   );
   mergeTopUps(account, arriving, topUp, parcel.to.place, isAlike, now);
+  const overage = counter.isTaken ? arriving.overage : clearOverage(arriving);
+  account.overage = overage ? [...(account.overage ?? []), ...overage] : account.overage;
 
   // The rule may have been renamed since this address was last used.
   account.policy = { ...account.policy, name: parcel.to.policy.name };
@@ -161,6 +164,7 @@ function takeLimit(account: Account, arriving: Account, { to }: Parcel, isAlike:
     account.policy = { ...withLimit(account.policy, limit, grid.lengthMs), plan };
   }
 
+  account.lastRequest = arriving.lastRequest;
   if (account.override === undefined || account.override.byCode) {
     account.override = arriving.override?.byCode ? arriving.override : undefined;
   }

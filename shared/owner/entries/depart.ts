@@ -3,7 +3,7 @@
  *
  *     home ── depart ──▶ away, with a parcel ── confirm-move ──▶ away ── arrive, or stay ──▶ home
  *
- * Credits, top-ups and reservations leave. The counter, the ban and the override are copied, so that the source still limits
+ * Credits, top-ups, overage and reservations leave. The counter, the ban and the override are copied, so that the source still limits
  * the client if it cannot fetch the account back.
  *
  * Invariant: a credit is in one balance, or in one outgoing transfer that its destination has not received. The parcel names
@@ -26,6 +26,7 @@ import {
   NEVER,
 } from "../../time.ts";
 import { Account, getParcel } from "../account.ts";
+import { notePrepaid } from "../billing/payments.ts";
 import { chargeUnreported } from "../commands/adjustments.ts";
 import { listRecords } from "../commands/idempotency.ts";
 import { chargeCredits, getCreditsExpiry } from "../credits/credits.ts";
@@ -147,11 +148,12 @@ function pack(account: Account, takesReservations: boolean, now: EpochMs): Accou
   // The copy has no leases, so its log needs the usage that only they show.
   advanceAccount(account, now);
   chargeUnreported(account, Number.POSITIVE_INFINITY, now);
-  chargeCredits(account, now);
+  notePrepaid(account, now);
   noteOwnEntries(account, now);
 
   const empty = new Account({ rule: account.policy, key: account.key });
   const moving = Object.assign(empty, pickFields(account, "counter", "merged"), { leases: new LeaseTable() });
+  account.overage = undefined;
   if (takesReservations) {
     const { queue } = account.leases;
     moving.leases.queue.all = queue.all.filter(({ isNotified }) => isNotified);

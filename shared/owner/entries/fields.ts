@@ -21,6 +21,7 @@ const FATES = {
   setCount: "counter",
   carried: "counter",
   warned: "counter",
+  lastCost: "counter",
   autoBan: "counter",
   pardonedUntil: "counter",
 
@@ -29,7 +30,9 @@ const FATES = {
   claimedBy: "merged",
   manualBan: "merged",
   override: "merged",
+  lastRequest: "merged",
   topUp: "merged",
+  overage: "merged",
   credits: "merged",
   transfers: "merged",
   idempotency: "merged",
@@ -51,6 +54,7 @@ const FATES = {
   commandedAt: "stays",
   // Usage records are delivered from where they were made.
   pluginData: "stays",
+  unrecorded: "stays",
   samples: "stays",
   waiting: "stays",
   announced: "stays",

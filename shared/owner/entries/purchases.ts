@@ -6,6 +6,7 @@ import { hashVersion } from "../../rules/ids/rule-versions.ts";
 import { LIMIT_MAX } from "../../rules/parsing/rule-schema.ts";
 import { type EpochMs, earlier, windowAt, windowStart } from "../../time.ts";
 import type { Account, StoredRecord } from "../account.ts";
+import { countClaimedQuota } from "../billing/overage.ts";
 import { applyTopUp } from "../commands/adjustments.ts";
 import { getMovedId, listRecords } from "../commands/idempotency.ts";
 import { appendLots, deposit, withdraw } from "../credits/balance.ts";
@@ -14,7 +15,7 @@ import { listHeldCredits } from "../credits/holds.ts";
 import type { CreditPeriod, Credits } from "../credits/state.ts";
 import { depositTransfer } from "../credits/transfer.ts";
 import { updateTransferLog } from "../credits/transfer-log.ts";
-import { getOwnLimit, getPeriodEnd, getTopUpExpiry, getUsedQuota } from "../quota/quota.ts";
+import { getOwnLimit, getPeriodEnd, getTopUpExpiry } from "../quota/quota.ts";
 import { ADOPTED_SUM, ADOPTED_TOP_UP, deleteNote, listNotes, readAmount, writeNotes } from "./notes.ts";
 
 /** Deposits the balance, and takes over the reservations. Returns false if no credits have arrived. */
@@ -89,7 +90,8 @@ export function mergeCreditPeriods(
   const periods = Array.from(byEnd.values(), (group) => group.reduce(joinPeriods)).sort(
     (a, b) => a.end - b.end,
   );
-  account.credits = { ...credits, periods };
+  const { spent, warned } = arriving?.credits ?? credits;
+  account.credits = { ...credits, periods, spent, warned };
 
   // Only a counter that arrives with its own periods is exactly what those have paid for.
   if (!isTaken || arriving === undefined || ownCredits !== undefined) {
@@ -105,6 +107,7 @@ const joinPeriods = (one: CreditPeriod, other: CreditPeriod): CreditPeriod => ({
   counted: one.counted + other.counted,
   own: one.own + other.own,
   paid: appendLots(one.paid, other.paid),
+  noted: (one.noted ?? 0) + (other.noted ?? 0),
 });
 
 const getTopUpId = (account: Account): string =>
@@ -156,11 +159,11 @@ export function mergeTopUps(
   now: EpochMs,
 ): void {
   if (isAlike && amount > 0) {
-    applyTopUp(account, amount, now);
+    applyTopUp(account, amount, now, Math.min(amount, arriving.topUp?.spent ?? 0));
     return;
   }
 
-  const unspent = Math.min(amount, getOwnLimit(arriving) - getUsedQuota(arriving, now).cost);
+  const unspent = Math.min(amount, getOwnLimit(arriving) - countClaimedQuota(arriving, now));
   if (unspent > 0) {
     const { hashId, owners, keyId } = place;
     const credits = openCredits(account, { by: "code", at: now, hashId, owners, keyId }, now);

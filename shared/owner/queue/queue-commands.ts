@@ -2,6 +2,8 @@
  * The commands for queue slots: a caller requests a slot, polls for it with its ticket, or settles it. Each
  * command is idempotent, because a ticket has one slot and a slot is settled once.
  */
+import { addFigures, notePrepaid } from "../billing/payments.ts";
+import { noteAllowedCost } from "../quota/warning.ts";
 import { ALGORITHMS } from "../../algorithms/table.ts";
 import type { QueueSlotResult } from "../../protocol/command-result.ts";
 import type { ActionByKind } from "../../protocol/commands.ts";
@@ -194,6 +196,7 @@ function confirmSlot(account: Account, slot: QueueSlot, now: EpochMs): void {
   chargeCredits(account, now);
   if (!slot.isNotified) {
     holdCredits(account, slot);
+    noteAllowedCost(account, slot.cost);
   }
   // The next pass over the queue revokes the leases.
   if (isSpendingCreditsEarly(account, now)) {
@@ -262,6 +265,7 @@ function settleLate(account: Account, ticket: string, cost: number, now: EpochMs
   if (slot === undefined) {
     return false;
   }
+  notePrepaid(account, now);
   if (cost > slot.cost) {
     chargeAccount(account, { at: now, cost: cost - slot.cost }, now, true);
   } else {
@@ -274,5 +278,8 @@ function settleLate(account: Account, ticket: string, cost: number, now: EpochMs
     }
     refundCredits(account, refund, () => reduceCharge(account, refund.at, refund.cost), now);
   }
+
+  // A top-up that has ended gets nothing back, but has not paid for more than the cost either.
+  addFigures(account, 0, Math.min(slot.prepaid ?? 0, cost - notePrepaid(account, now)), 0);
   return true;
 }

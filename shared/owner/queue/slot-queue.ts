@@ -94,6 +94,8 @@ export interface ExpiredSlot {
   readonly cost: number;
   /** The time of its charge. */
   readonly at: EpochMs;
+  /** The part of the cost that credits or top-ups have paid for. Only a late settlement puts it on an invoice. */
+  readonly prepaid?: number | undefined;
 }
 
 /** A reservation that has left the queue, with the part of its cost to charge, and the time of that charge. */

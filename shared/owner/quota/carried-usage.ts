@@ -27,6 +27,8 @@ export function advanceCarriedUsage(account: Account, now: EpochMs): void {
   account.slots = [...account.slots];
   if (until <= now) {
     refundUsage(account.slots, amount, policy);
+    // This is no refund, so what the usage has spent of a top-up stays on the invoice.
+    account.topUp &&= { ...account.topUp, spent: undefined, base: undefined };
   } else {
     account.topUp = topUp > 0 ? { amount: topUp, at: now } : undefined;
     if (amount > 0) {

@@ -6,6 +6,7 @@ import type { Spending } from "../../spending.ts";
 import type { EpochMs } from "../../time.ts";
 import { durationMs } from "../../time.ts";
 import type { Account } from "../account.ts";
+import { omitFromInvoice } from "../billing/payments.ts";
 import { getDebt, noteLateUsage } from "../credits/credits.ts";
 import { getEarlierShares } from "../credits/holds.ts";
 import { settleHolds } from "../credits/reservations.ts";
@@ -122,5 +123,18 @@ export function expireOverdue(account: Account, now: EpochMs): void {
   if (account.policy.atOnce === true) {
     return;
   }
-  rememberExpiredSlots(account, chargeSlots(account, overdue, now), now);
+  rememberExpiredSlots(account, overdue.length > 0 ? chargeExpired(account, overdue, now) : [], now);
+}
+
+/** An unsettled reservation is charged, but is not recorded as usage. */
+function chargeExpired(account: Account, overdue: readonly EndedSlot[], now: EpochMs): ExpiredSlot[] {
+  let charges: readonly ExpiredSlot[] = [];
+  let rest = omitFromInvoice(account, now, () => {
+    charges = chargeSlots(account, overdue, now);
+  });
+  return charges.map((charge) => {
+    const prepaid = Math.min(charge.cost, rest);
+    rest -= prepaid;
+    return prepaid > 0 ? { ...charge, prepaid } : charge;
+  });
 }

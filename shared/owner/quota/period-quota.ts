@@ -24,8 +24,14 @@ export const getOwnLimit = (account: Account): number =>
 /** The policy with the limit that is in force, plus the period's top-ups. A limit of 0 denies access, so it stays 0. */
 export function getPeriodQuota(account: Account): ClientQuota {
   const quota = getBaseQuota(account);
-  const topUp = account.topUp?.amount;
-  return topUp === undefined || quota.none === true ? quota : { ...quota, limit: quota.limit + topUp, topUp };
+  if (account.topUp === undefined || quota.none === true) {
+    return quota;
+  }
+
+  // Usage that a higher plan has paid for, or that is overage, does not consume a top-up.
+  const { amount, spent = 0, base = 0 } = account.topUp;
+  const topUp = amount + (spent < amount ? Math.max(0, base - quota.limit) : 0);
+  return { ...quota, limit: quota.limit + topUp, topUp };
 }
 
 /** Returns when usage from the time `at` stops counting. For fixed windows, that is the end of the period. */

@@ -77,7 +77,7 @@ export function getExtraQuota(account: Account): { amount: number; until: EpochM
   if (credits !== undefined && quota?.credits !== undefined) {
     return { amount: quota.topUp as number, until: getCreditPeriodEnd(credits) };
   }
-  return topUp && { amount: topUp.amount, until: getTopUpExpiry(account) };
+  return topUp && { amount: getPeriodQuota(account).topUp ?? topUp.amount, until: getTopUpExpiry(account) };
 }
 
 /** The limit of the account's latest request, regardless of manual overrides and temporary changes. */

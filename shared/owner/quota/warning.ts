@@ -3,6 +3,8 @@
  *
  * A level is announced again after its window has ended, or after more quota has put the client below it. A refund or
  * expiring usage is no such reason. Otherwise usage that hovers around a level would cause a flood.
+ *
+ * Under a limit of 0, the levels refer to the credits since the last purchase, and each is announced once for it.
  */
 import type { RulePolicy } from "../../protocol/policy.ts";
 import type { QuotaWarning } from "../../protocol/quota-warning.ts";
@@ -10,8 +12,11 @@ import { getCapacity } from "../../rules/bounds/capacity.ts";
 import { type Spending, sumCosts } from "../../spending.ts";
 import { type DurationMs, durationMs, type EpochMs, NEVER } from "../../time.ts";
 import type { Account, WarnedLevel } from "../account.ts";
+import { getBalance } from "../credits/credits.ts";
+import { addHeldCredits } from "../credits/holds.ts";
+import type { Credits } from "../credits/state.ts";
 import { getAlgorithm } from "./algorithms.ts";
-import { getPeriodEnd, getQuota, omitCharges } from "./quota.ts";
+import { getOwnLimit, getPeriodEnd, getQuota, isSuspended, omitCharges } from "./quota.ts";
 
 /**
  * The minimum delay before a warning is sent again. Each delay equals the age of the warning, so the delays
@@ -40,6 +45,17 @@ function measureUsage(account: Account, open: readonly Spending[], now: EpochMs)
   return { used, limit: getCapacity(quota) };
 }
 
+/** Credits that expire or are taken back lower the limit, and reserved credits count as left. */
+function measureCredits(account: Account, credits: Credits, open: readonly Spending[], now: EpochMs): Usage {
+  const { spent = 0 } = credits;
+  const limit = spent + getBalance(addHeldCredits(account, credits, now));
+  return { used: Math.max(0, spent - sumCosts(open)), limit };
+}
+
+export function noteAllowedCost(account: Account, cost: number | undefined): void {
+  account.lastCost = account.policy.warnAt === undefined ? undefined : cost;
+}
+
 /** Returns the levels that were announced in a window that has not ended. */
 const listWarned = ({ warned = [] }: Account, now: EpochMs): WarnedLevel[] =>
   warned.filter(({ until }) => until > now);
@@ -66,11 +82,16 @@ export function rearmWarnings(account: Account, now: EpochMs): void {
   setWarned(account, reached);
 }
 
-/** True if a cost was rejected because the quota is used up, and not because it is reserved or can never be enough. */
-function hasRunOut({ credits }: Account, { used, limit }: Usage, rejectedCosts: readonly number[]): boolean {
+/** True if a cost was rejected because the quota is used up, and not because it is reserved or the cost is unusually large. */
+function hasRunOut(
+  { credits, lastCost = 0 }: Account,
+  { used, limit }: Usage,
+  rejectedCosts: readonly number[],
+): boolean {
+  const isLow = limit - used < Math.max(limit / 10, lastCost);
   // A client with credits can buy enough for any cost.
   const couldFit = (cost: number): boolean => cost <= limit || credits !== undefined;
-  return limit > 0 && rejectedCosts.some((cost) => used + cost > limit && couldFit(cost));
+  return limit > 0 && isLow && rejectedCosts.some((cost) => used + cost > limit && couldFit(cost));
 }
 
 /**
@@ -90,7 +111,8 @@ export function takeDueWarnings(
   }
 
   const open = leases.getOpenCharges(now);
-  const usage = measureUsage(account, open, now);
+  const prepaid = getOwnLimit(account) === 0 && !isSuspended(account) && account.credits;
+  const usage = prepaid ? measureCredits(account, prepaid, open, now) : measureUsage(account, open, now);
   const { used, limit } = usage;
   const warned = listWarned(account, now).map((record) =>
     isOutgrown(record, usage) ? record : { ...record, used, limit: Math.max(limit, record.limit) },
@@ -100,6 +122,9 @@ export function takeDueWarnings(
   // unknown when the count was set.
   const setAmount = setCount && getPeriodEnd(policy, setCount.at) > now ? setCount.amount : 0;
   const armed = listLevels(policy).filter((level) => {
+    if (prepaid) {
+      return level > (prepaid.warned ?? 0);
+    }
     const record = warned.find((other) => other.level === level);
     const isNew = record === undefined || isOutgrown(record, usage);
     return isNew && !hasReached(level, { used: setAmount, limit });
@@ -114,12 +139,16 @@ export function takeDueWarnings(
     account.warningCheckAt = leases.getOpenChargesEnd();
   }
 
-  // The window is the fixed one, or one window length under other algorithms.
-  const until = getPeriodEnd(policy, now);
-  setWarned(account, [
-    ...warned.filter(({ level }) => !due.includes(level)),
-    ...due.map((level) => ({ level, until, used, limit })),
-  ]);
+  if (prepaid) {
+    account.credits = { ...prepaid, warned: due.at(-1) ?? prepaid.warned };
+  } else {
+    // The window is the fixed one, or one window length under other algorithms.
+    const until = getPeriodEnd(policy, now);
+    setWarned(account, [
+      ...warned.filter(({ level }) => !due.includes(level)),
+      ...due.map((level) => ({ level, until, used, limit })),
+    ]);
+  }
   return due.map((level) => ({
     id: `${policy.version}-${key}-${now}-${level}`,
     rule: policy.name,

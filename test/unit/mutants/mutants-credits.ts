@@ -65,7 +65,7 @@ export const CREDIT_MUTANTS: readonly Mutant[] = [
   createMutant(
     "a refund ignores the time of its charge",
     1,
-    edit("owner/commands/adjustments.ts", "now, adjustment.chargedAt)", "now)"),
+    edit("owner/commands/adjustments.ts", "applyRefund(account, amount, now, adjustment)", "applyRefund(account, amount, now)"),
   ),
   createMutant(
     "a reservation holds no credits",
@@ -90,7 +90,7 @@ export const CREDIT_MUTANTS: readonly Mutant[] = [
       "if (account.key) {\n    return;",
     ),
   ),
-  createMutant("a refund returns no credits", 1, editCredits("refunded, refunded, now", "refunded, 0, now")),
+  createMutant("a refund returns no credits", 1, editCredits("refunded, refunded - overage, now", "refunded, 0, now")),
   createMutant(
     "a refund returns credits that have expired",
     1,

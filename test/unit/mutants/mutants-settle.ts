@@ -163,8 +163,8 @@ export const SETTLE_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "../plugins/usage/logic/book.ts",
-        "delivered.get(id) !== cost",
-        "!delivered.has(id) && cost !== 0",
+        "!delivered.has(String(entry))",
+        "!sent.entries.some(([id]) => id === entry[0]) && entry[2] !== 0",
       ),
     ],
     caughtBy: ["usage"],

@@ -71,6 +71,8 @@ async function spend(time: string, rule: string, key: string, cost: number, tota
   return reset;
 }
 
+const billAll = (billable: number) => ({ refunded: 0, prepaid: 0, overage: 0, billable });
+
 it("an anchor on the 31st with a time of day splits the hour of each boundary, in code, the HTTP API and the CLI", async () => {
   const anchor = "2095-10-31T09:30:07Z";
   const [january, february, march] = ["2096-01-31T09:30:07Z", "2096-02-29T09:30:07Z", "2096-03-31T09:30:07Z"];
@@ -85,10 +87,17 @@ it("an anchor on the 31st with a time of day splits the hour of each boundary, i
     end: Date.parse(march),
     allowed: 4,
     rejected: 997,
+    ...billAll(4),
     final: false,
   });
 
-  const previous = { start: Date.parse(january), end: Date.parse(february), allowed: 320, rejected: 0 };
+  const previous = {
+    start: Date.parse(january),
+    end: Date.parse(february),
+    allowed: 320,
+    rejected: 0,
+    ...billAll(320),
+  };
   expect(await limiter.usage("api", "ann", { anchor, at: "2096-02-10" })).toEqual({
     ...previous,
     final: false,
@@ -108,23 +117,23 @@ it("an anchor on the 31st with a time of day splits the hour of each boundary, i
     from: january,
     to: february,
     differs: [],
-    usage: [{ key: "key=ann", hash, from: january, allowed: 320, rejected: 0 }],
+    usage: [{ key: "key=ann", hash, from: january, allowed: 320, rejected: 0, ...billAll(320) }],
   });
   const csv = await query(
     `rule=api&key=ann&anchor=${anchor}&from=2095-12-31T09:30:07Z&to=${march}&format=csv`,
   );
   expect(csv.body.trim().split("\r\n")).toEqual([
-    "key,from,admitted,denied,pending,differs,hash",
-    `key=ann,2095-12-31T09:30:07Z,1,0,0,false,${hash}`,
-    `key=ann,${january},320,0,0,false,${hash}`,
-    `key=ann,${february},4,997,0,false,${hash}`,
+    "key,from,admitted,denied,pending,differs,hash,refunded,prepaid,overage,billable",
+    `key=ann,2095-12-31T09:30:07Z,1,0,0,false,${hash},0,0,0,1`,
+    `key=ann,${january},320,0,0,false,${hash},0,0,0,320`,
+    `key=ann,${february},4,997,0,false,${hash},0,0,0,4`,
   ]);
   expect(await runUsageCommand("api", "ann", "--anchor", anchor)).toContain(
     `From ${february} to ${march}: 4 allowed, 997 rejected.`,
   );
   expect(await runUsageCommand("api", "ann", "--anchor", anchor, "--at", "2096-02-10", "--csv")).toEqual([
-    "key,from,admitted,denied,pending,differs,hash",
-    `key=ann,${january},320,0,0,false,${hash}`,
+    "key,from,admitted,denied,pending,differs,hash,refunded,prepaid,overage,billable",
+    `key=ann,${january},320,0,0,false,${hash},0,0,0,320`,
   ]);
   expect(await runUsageCommand("api", "--at", "2096-01-10")).toContain(
     "From 2096-01-01T00:00:00Z to 2096-02-01T00:00:00Z: 21 allowed, 0 rejected.",
@@ -149,9 +158,9 @@ it("a month in a time zone with a half-hour offset is exact for all clients", as
     usage: { hash: string }[];
   };
   expect(usage.map(({ hash, ...row }) => Object.values(row).join(" ")).sort()).toEqual([
-    "key=bob 2096-02-29T18:30:00Z 5 0",
-    "key=bob 2096-03-31T18:30:00Z 60 0",
-    "key=cho 2096-03-31T18:30:00Z 7 0",
+    "key=bob 2096-02-29T18:30:00Z 5 0 0 0 0 5",
+    "key=bob 2096-03-31T18:30:00Z 60 0 0 0 0 60",
+    "key=cho 2096-03-31T18:30:00Z 7 0 0 0 0 7",
   ]);
 });
 

@@ -21,9 +21,9 @@ it.each(["api", "sliding"])("%s: every interface shows the usage after a downgra
 
   const quota = { limit: 1_000, remaining: 0, used: 3_400 };
   const expected = { ...quota, quotas: [quota] };
-  expect(await paris.code("peek", rule, "ann")).toMatchObject(expected);
-  expect(await paris.binding("peek", { rule, key: "ann" })).toMatchObject(expected);
-  expect(await paris.client.peek({ rule, key: "ann" })).toMatchObject(expected);
+  expect(await paris.code("peek", rule, "ann", { plan: "free" })).toMatchObject(expected);
+  expect(await paris.binding("peek", { rule, key: "ann", plan: "free" })).toMatchObject(expected);
+  expect(await paris.client.peek({ rule, key: "ann", plan: "free" })).toMatchObject(expected);
   expect(await paris.code("limit", rule, "ann")).toMatchObject({ ...expected, success: false });
   expect(await paris.code("reserve", rule, "ann")).toMatchObject({ ...expected, success: false });
 });

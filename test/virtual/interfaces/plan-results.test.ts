@@ -13,7 +13,7 @@ const { at, getSite } = deployForEachTest({
     return { limiter, fetch };
   },
 });
-const { code, http, fetch } = at("LHR");
+const { binding, code, http, fetch } = at("LHR");
 const listWarnings = () => getSite().logs("plan-mismatch");
 
 it("a refund reports the client's plan, unless it names another", async () => {
@@ -31,17 +31,30 @@ it("a refund reports the client's plan, unless it names another", async () => {
   ]);
 });
 
-it("a peek without the client's plan is logged once", async () => {
+it("a peek without a plan uses that of the latest request, and never that of a charge", async () => {
+  const readLimits = async () => [
+    (await code("peek", "api", "ann")).limit,
+    (await binding("peek", { rule: "api", key: "ann" })).limit,
+  ];
+  await code("limit", "api", "ann", { plan: "pro", cost: 20 });
+  await code("charge", "api", "ann", 1, { plan: "free" });
+  expect(await readLimits()).toEqual([100, 100]);
+  expect(await code("peek", "api", "ann", { plan: "free" })).toMatchObject({ success: false, limit: 10 });
+
+  await code("limit", "api", "ann", { limit: 50 });
+  expect(await readLimits()).toEqual([50, 50]);
+
+  // Only `peek` inherits, so a request without a plan is a downgrade.
+  expect(await code("limit", "api", "ann", { cost: 0 })).toMatchObject({ success: false, limit: 10 });
+  expect(await code("limit", "api", "ann")).toMatchObject({ success: false, limit: 10 });
+  await code("charge", "api", "ann", 1, { plan: "pro" });
+  expect(await readLimits()).toEqual([10, 10]);
+});
+
+it("a peek does not use the plan of an earlier period", async () => {
   await code("limit", "api", "ann", { plan: "pro" });
-  await code("peek", "api", "bob");
-  for (const options of [{ plan: "pro" }, { plan: "free" }, { limit: 5 }]) {
-    await code("peek", "api", "ann", options);
-  }
-  expect(listWarnings()).toEqual([]);
-  for (const _ of [1, 2]) {
-    expect(await code("peek", "api", "ann")).toMatchObject({ limit: 10, remaining: 9 });
-  }
-  expect(listWarnings()).toMatchObject([{ rule: "api", problem: expect.stringContaining("no plan") }]);
+  await getSite().advance(35 * 86_400_000);
+  expect(await code("peek", "api", "ann")).toMatchObject({ limit: 10 });
 });
 
 it("a plan that differs from a listed one only in case is logged once", async () => {

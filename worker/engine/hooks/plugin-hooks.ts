@@ -81,6 +81,17 @@ export interface UsageRecorder extends Meter {
    */
   read(env: Env, handle: object, key: string, options: object): Promise<UsageResult>;
   /**
+   * Returns how much of the usage in the period of a charge can still be refunded, if that is known.
+   * @param handle a `RuleHandle`
+   */
+  readRefundable(
+    env: Env,
+    handle: object,
+    key: string,
+    chargedAt: EpochMs,
+    calendar?: ClientCalendar,
+  ): Promise<number | undefined>;
+  /**
    * Erases the records of these keys, and returns the number of days that had usage.
    * @param handle a `RuleHandle`
    */

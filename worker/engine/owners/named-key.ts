@@ -17,6 +17,8 @@ export interface NamedKey {
   readonly tagLo: number;
   /** The display form of the key. `undefined` if only hashes are displayed. */
   readonly label: string | undefined;
+  /** The key in usage records, if the rule has them. */
+  readonly usageKey?: string | undefined;
   /** The latest temporary change of the rule, which the owner may not have received yet. */
   readonly change?: RuleChange | undefined;
   /** The limit of the request that the command is for; `unknown` if missing. */

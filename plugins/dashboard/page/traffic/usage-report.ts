@@ -1,5 +1,5 @@
 /** Loads the usage of a rule's clients in one month. */
-import { toCsv } from "../../../api/monitoring/usage-csv.ts";
+import { INVOICE_FIELDS, toCsv } from "../../../api/monitoring/usage-csv.ts";
 import { unescapeKey } from "../key-names.ts";
 import type { State } from "../stream/state.ts";
 import type { GetRoute, ViewSource } from "../view-loader.ts";
@@ -21,8 +21,11 @@ export interface UsageQuery {
   readonly to: number;
 }
 
+/** A figure is missing if version 0.11.0 has recorded some of the usage. */
+type InvoiceFigures = { readonly [Field in (typeof INVOICE_FIELDS)[number]]?: number | undefined };
+
 /** One customer's usage on one day. */
-interface UsageRow {
+interface UsageRow extends InvoiceFigures {
   readonly key: string;
   /** Identifies the customer, because masked and shortened keys can be equal. */
   readonly hash: string;
@@ -39,7 +42,7 @@ export interface UsageReport {
   readonly usage: readonly UsageRow[];
 }
 
-export interface ClientUsage {
+export interface ClientUsage extends InvoiceFigures {
   readonly key: string;
   readonly hash: string;
   /** True if another customer has the same `key`. */
@@ -73,6 +76,12 @@ export function filterUsage(report: UsageReport, { text, hashes }: CustomerFilte
   return { ...report, usage: report.usage.filter(({ hash }) => selected.has(hash)) };
 }
 
+function addFigures(row: InvoiceFigures, sum: InvoiceFigures | undefined): InvoiceFigures {
+  const isKnown = row.billable !== undefined && (sum ?? row).billable !== undefined;
+  const fields = isKnown ? INVOICE_FIELDS : [];
+  return Object.fromEntries(fields.map((field) => [field, (row[field] ?? 0) + (sum?.[field] ?? 0)]));
+}
+
 /** @param all the rows before they were filtered */
 export function summarizeUsage(
   usage: readonly UsageRow[],
@@ -90,7 +99,7 @@ export function summarizeUsage(
   );
 
   const byHash = new Map<string, ClientUsage>();
-  for (const { key, hash, from: start, allowed, rejected } of usage) {
+  for (const { key, hash, from: start, allowed, rejected, ...figures } of usage) {
     const day = days[Math.floor((Date.parse(start) - from) / DAY_MS)];
     if (day === undefined) {
       continue;
@@ -107,6 +116,7 @@ export function summarizeUsage(
       isAmbiguous: ambiguous.has(name),
       allowed: (known?.allowed ?? 0) + allowed,
       rejected: (known?.rejected ?? 0) + rejected,
+      ...addFigures(figures, known),
     });
   }
 

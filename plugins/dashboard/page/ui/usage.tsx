@@ -1,6 +1,7 @@
 /** The usage of each client in a month, for rules that record it. */
 import type { ComponentChildren, VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
+import { INVOICE_FIELDS } from "../../../api/monitoring/usage-csv.ts";
 import { fetchRoute } from "../admin.ts";
 import { formatCount, formatPercent, pluralize } from "../format.ts";
 import { DAY_MS } from "../traffic/traffic.ts";
@@ -267,6 +268,15 @@ function Report({
   );
 }
 
+const INVOICE_COLUMNS = INVOICE_FIELDS.map(
+  (field): Column<ClientUsage> => ({
+    name: field.charAt(0).toUpperCase() + field.slice(1),
+    class: field === "billable" ? "number" : "number wide",
+    getSortValue: (client) => client[field],
+    render: ({ [field]: figure }) => (figure === undefined ? "–" : formatCount(figure)),
+  }),
+);
+
 function CustomerTable({
   clients,
   total,
@@ -309,6 +319,10 @@ function CustomerTable({
       getSortValue: ({ rejected }) => rejected,
       render: ({ rejected }) => formatCount(rejected),
     },
+    // Without refunds, purchases and overage, all of the allowed cost is billable.
+    ...(clients.some(({ refunded, prepaid, overage }) => refunded || prepaid || overage)
+      ? INVOICE_COLUMNS
+      : []),
   ];
 
   return (

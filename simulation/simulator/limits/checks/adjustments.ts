@@ -8,6 +8,7 @@ import type { LeaseReply, LeaseRequest } from "../../../../shared/protocol/messa
 import type { ExecutedCommand, Owner } from "../../owner.ts";
 import type { Request } from "../../request.ts";
 import type { Ledger } from "../ledger.ts";
+import { sumCharged } from "../ledger.ts";
 import { getTopUpRange, type Span } from "../oracle.ts";
 import { describeEntry, LimitChecker } from "./checker.ts";
 
@@ -57,12 +58,22 @@ export class Adjustments extends LimitChecker {
     }
   }
 
-  #checkTopUp(ledger: Ledger, reported: number | undefined, span: Span): string | undefined {
+  #checkTopUp(ledger: Ledger, reported: number | undefined, span: Span, excess = 0): string | undefined {
     const [min, max] = getTopUpRange(ledger, span);
     const amount = reported ?? 0;
-    return amount >= min && amount <= max
+    return amount >= min && amount <= max + (max > 0 ? excess : 0)
       ? undefined
       : `reports top-ups of ${amount} instead of ${min} to ${max}`;
+  }
+
+  /** Returns the most that the current period can have counted, including the leases of evicted isolates. */
+  #getMaxUsage(ledger: Ledger): number {
+    const { now, shape } = this.history;
+    const since = now - 2 * shape.window;
+    const { reserved, leased } = ledger.held.getAt(now, since);
+    const recent = ledger.allowed.filter(({ from }) => from > since);
+    const setCount = Math.max(0, ...ledger.setCounts.filter(({ at }) => at > since).map(({ cost }) => cost));
+    return sumCharged(recent) + setCount + reserved + leased;
   }
 
   override onReplySent(_owner: Owner, leaseRequest: LeaseRequest, reply: LeaseReply): void {
@@ -73,7 +84,9 @@ export class Adjustments extends LimitChecker {
       return;
     }
     const { ledger, at } = sent;
-    const problem = this.#checkTopUp(ledger, reply.topUp?.amount, history.getOwnerSpan(ledger, at));
+    // For isolates, an unspent top-up also covers the usage above the limit.
+    const excess = reply.topUp === undefined ? 0 : this.#getMaxUsage(ledger);
+    const problem = this.#checkTopUp(ledger, reply.topUp?.amount, history.getOwnerSpan(ledger, at), excess);
     if (problem !== undefined) {
       this.fail(`the reply to ${leaseRequest.source} for ${ledger.client} ${problem}`);
     }
@@ -91,7 +104,7 @@ export class Adjustments extends LimitChecker {
     }
     const span = history.getSpan(ledger, entry.isolate, entry.from - history.network.propagationMs);
     const limits = history.oracle.getLimits(ledger, entry, span).map(({ limit }) => limit);
-    if (quota.limit < Math.min(...limits) || quota.limit > Math.max(...limits)) {
+    if (quota.limit < Math.min(...limits) || quota.limit > Math.max(...limits) + this.#getMaxUsage(ledger)) {
       this.fail(`${describeEntry(ledger, entry)} reports a limit of ${quota.limit} instead of ${limits}`);
     }
   }

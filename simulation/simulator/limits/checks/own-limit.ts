@@ -1,18 +1,20 @@
 /**
  * A request is allowed only within its own limit, or within its isolate's local allowance. Beyond that allowance it needs a grant. The
  * grant must fit under the request's limit beside everything that the owner had to know of then, whatever limits those requests had.
- * Only the local allowances of other isolates, `on_failure` and refunds come on top. This holds under all faults and deploys.
+ * Only the local allowances of other isolates, `on_failure`, refunds and top-ups come on top. This holds under all faults and deploys.
  */
 import type { LimitValue } from "../../../../shared/protocol/limit.ts";
 import type { Request } from "../../request.ts";
 import { type Entry, type Ledger, type Refund, type StatedRate, sumCharged } from "../ledger.ts";
-import { getMaxCapacity, type Span } from "../oracle.ts";
+import { getMaxCapacity, getTopUpRange, type Span } from "../oracle.ts";
 import { describeEntry, LimitChecker } from "./checker.ts";
 
 type Counted = Pick<Entry, "from" | "charged"> & Partial<Pick<Entry, "isolate" | "grantedAt">>;
 
 export class OwnLimit extends LimitChecker {
   readonly name = "own-limit";
+  /** The requests that fit only because usage above their limit does not consume a top-up. */
+  readonly #paidByTopUp = new WeakSet<Counted>();
 
   override onDecision(request: Request): void {
     const { history } = this;
@@ -26,7 +28,7 @@ export class OwnLimit extends LimitChecker {
     const problem =
       history.shape.algorithm === "token-bucket"
         ? this.#checkBucket(ledger, entry, limits, span)
-        : this.#checkWindow(ledger, entry, limits);
+        : this.#checkWindow(ledger, entry, limits, span);
     if (problem !== undefined) {
       this.fail(`${describeEntry(ledger, entry)} was allowed, ${problem}`);
     } else if (this.#isLeaseRevoked(ledger, entry)) {
@@ -77,12 +79,22 @@ export class OwnLimit extends LimitChecker {
       : allowed;
   }
 
-  #checkWindow(ledger: Ledger, entry: Entry, limits: readonly LimitValue[]): string | undefined {
+  #checkWindow(ledger: Ledger, entry: Entry, limits: readonly LimitValue[], span: Span): string | undefined {
     const since = this.history.getWindowStart(ledger);
     const counted = this.#getCounted(ledger, entry, since);
-    const count = sumCharged(counted) - sumRefunds(ledger, counted, since);
+    const refunded = sumRefunds(ledger, counted, since);
+    const count = sumCharged(counted) - refunded;
     const limit = getMaxCapacity(limits);
-    return count <= limit && entry.cost <= limit ? undefined : `which makes ${count} of ${limit}`;
+    if (count <= limit && entry.cost <= limit) {
+      return undefined;
+    }
+
+    this.#paidByTopUp.add(entry);
+    const [, topUps] = getTopUpRange(ledger, span);
+    const spent = sumCharged(counted.filter((one) => this.#paidByTopUp.has(one))) - refunded;
+    return Math.max(spent, entry.cost) <= topUps && limit > 0
+      ? undefined
+      : `which makes ${count} of ${limit}`;
   }
 
   #checkBucket(ledger: Ledger, entry: Entry, limits: readonly LimitValue[], span: Span): string | undefined {

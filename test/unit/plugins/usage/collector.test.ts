@@ -175,7 +175,7 @@ describe("monthly totals, which are summed day by day,", () => {
     const often = found.filter(([key]) => /^0-\d{1,3}$/.test(key)).map(([, , admitted]) => admitted);
     expect([often.length, Math.min(...often)]).toEqual([1_000, 5 + 9]);
     const query = { from: NOVEMBER, to: JANUARY, by: "month", key: "0-7" } as const;
-    expect(site.collector.read(query)).toEqual([["0-7", NOVEMBER, 1 + 5 + 9, 0, null]]);
+    expect(site.collector.read(query)).toEqual([["0-7", NOVEMBER, 1 + 5 + 9, 0, null, undefined]]);
   });
 });
 
@@ -366,7 +366,7 @@ describe("costs that add up to more than 2^53", () => {
 it("an owner's book does not grow with the number of corrections", () => {
   let buffer: Book | undefined;
   for (let index = 0; index < 100; index += 1) {
-    buffer = addToBook(buffer, 1, index % 2 === 0 ? 3 : -2, epochMs(1));
+    buffer = addToBook(buffer, 1, [index % 2 === 0 ? 3 : -2], epochMs(1));
   }
   expect(buffer?.entries.map(([, , cost]) => cost)).toEqual([150, -100]);
 });

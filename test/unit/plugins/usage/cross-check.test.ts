@@ -11,13 +11,13 @@ it("a sum keeps its total if the collectors have grouped different clients under
     ["others", 1, 2, 0, null],
   ];
   expect(replaceHours([["others", 0, 15, 0, null]], own, mergeRows(own, other).rows, "day")).toEqual([
-    ["bob", 0, 4, 0, null],
-    ["others", 0, 12, 0, null],
+    ["bob", 0, 4, 0, null, undefined],
+    ["others", 0, 12, 0, null, undefined],
   ]);
 });
 
 it("both clients are billed if each collector has missed one of them in the same hour", () => {
   const own: Rows = [["ann", 1, 2, 0, null]];
   const other: Rows = [["bob", 1, 4, 0, null]];
-  expect(mergeRows(own, other).rows).toEqual([...own, ...other]);
+  expect(mergeRows(own, other).rows).toEqual([...own, ...other].map((row) => [...row, undefined]));
 });
