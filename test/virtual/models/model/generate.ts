@@ -133,7 +133,8 @@ export class CallGenerator {
         return { kind, cost: this.#mayRefund(client, 1) ? this.#pick([0, -1]) : 0, plan };
       }
       case "peek":
-        return { kind, cost, plan };
+        // Without a plan, `peek` uses that of the latest request, which `account-model.test.ts` covers.
+        return { kind, cost, plan: proLimit === undefined ? plan : (plan ?? "free") };
       case "reserve":
         return { kind, cost, plan, id: ++this.#lastId };
       case "settle": {

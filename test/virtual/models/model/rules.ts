@@ -21,7 +21,7 @@ export const RULES_IN_TABLE = {
 };
 
 export type RuleName = keyof typeof RULES_IN_CODE | keyof typeof RULES_IN_TABLE;
-export type Plan = "pro" | undefined;
+export type Plan = "pro" | "free" | undefined;
 
 export interface ModelRule {
   readonly limit: number;

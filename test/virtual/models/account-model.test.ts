@@ -1,0 +1,109 @@
+/**
+ * Compares one customer's random program with the plain model in `account/model.ts`, across edits of the rule and new
+ * secrets. `SEED=7` replays one case, and `SEED=1000 SEEDS=500` runs 500.
+ */
+import { it } from "vitest";
+import { type Random, seededRandom } from "../../../simulation/tools/random.ts";
+import { cases } from "../../length.ts";
+import { type Comparison, check } from "./account/check.ts";
+import { createAccount, Model, Unspecified } from "./account/model.ts";
+import { isCalendar } from "./account/periods.ts";
+import {
+  CALENDAR_SHAPES,
+  drawProgram,
+  type Program,
+  type Shape,
+  type Step,
+  type Version,
+} from "./account/program.ts";
+import { findWindowEnd, type Observation, runProgram } from "./account/run.ts";
+import { listSeeds, pick } from "./plain-object/draw.ts";
+
+const DURATION_SHAPES: readonly Shape[] = [
+  { window: "7d", algorithm: "fixed-window", align: "clock" },
+  { window: "7d", algorithm: "fixed-window", align: "key" },
+  { window: "30d", algorithm: "fixed-window", align: "clock" },
+  { window: "7d", algorithm: "sliding-window" },
+];
+
+/** Leaves out the steps whose results are unspecified, and runs the others. */
+async function compareWithModel(drawn: Program): Promise<Comparison> {
+  const [anchor] = drawn.steps.flatMap((step) => ("anchor" in step ? [step.anchor] : []));
+  const windowEnds = new Map<string, number>();
+  const getName = ({ shape, secret }: Version): string => JSON.stringify([shape, secret]);
+  for (const version of [drawn.version, ...drawn.steps.filter((step) => step.kind === "deploy")]) {
+    if (version.shape.align === "key") {
+      windowEnds.set(getName(version), await findWindowEnd(version, drawn.seed));
+    }
+  }
+  const getOrigin = (version: Version) => windowEnds.get(getName(version)) ?? anchor;
+
+  let account = createAccount(drawn.version, drawn.start);
+  const steps: Step[] = [];
+  const expected: Observation[] = [];
+  for (const step of drawn.steps) {
+    const next = structuredClone(account);
+    try {
+      expected.push({ isFallback: undefined, ...new Model(next, getOrigin).apply(step) });
+    } catch (error) {
+      if (error instanceof Unspecified) {
+        continue;
+      }
+      throw error;
+    }
+    steps.push(step);
+    account = next;
+  }
+
+  const program = { ...drawn, steps };
+  const actual = (await runProgram(program)).map((seen) => ({
+    ...seen,
+    credits: seen.credits ?? 0,
+    isFallback: seen.isFallback || undefined,
+  }));
+  const { allowed, refunded, prepaid } = account.invoice;
+  const invoice = { ...account.invoice, billable: allowed - refunded - prepaid };
+  return { program, actual, expected: [...expected, invoice] };
+}
+
+function drawChange(random: Random, { shape, secret }: Version, shapes: readonly Shape[]): Version {
+  const kind = pick(random, ["secret", "owners", "shift", "shift", "window", "window", "window"]);
+  if (kind === "secret" && secret < 2) {
+    return { shape, secret: secret + 1 };
+  }
+  if (kind === "shift" && isCalendar(shape)) {
+    return { shape: { ...shape, time_zone: pick(random, ["Asia/Tokyo", "America/Chicago"]) }, secret };
+  }
+  if (kind === "shift" && shape.align !== undefined) {
+    return { shape: { ...shape, align: shape.align === "key" ? "clock" : "key" }, secret };
+  }
+  return kind === "window"
+    ? { shape: pick(random, shapes), secret }
+    : { shape: { ...shape, owners: shape.owners === 64 ? 32 : 64 }, secret };
+}
+
+function checkSeed(seed: number, hasChanges: boolean): Promise<void> {
+  const random = seededRandom(seed);
+  const hasAnchor = random() < 0.25;
+  // A calendar window and a duration of the same length are not mixed, because it is open whether they share a counter.
+  const calendars = [...CALENDAR_SHAPES, { window: "month" } as const];
+  const shapes = hasAnchor
+    ? calendars
+    : pick(random, [calendars, DURATION_SHAPES, [{ window: "month" } as const, DURATION_SHAPES[3] as Shape]]);
+  const version = { shape: pick(random, shapes), secret: pick(random, [0, 0, 1]) };
+
+  const first = drawChange(random, version, shapes);
+  const second = drawChange(random, first, shapes);
+  const undone = { shape: version.shape, secret: first.secret };
+  const changes = pick(random, [[[first]], [[first, second]], [[first], [second]], [[first], [undone]]]);
+  const deployments = hasChanges ? changes : [[version]];
+  return check(drawProgram(random, { seed, version, hasAnchor, deployments }), compareWithModel);
+}
+
+it.each(listSeeds(cases(30)))("an account follows the model without a change (SEED=%i)", (seed) =>
+  checkSeed(seed, false),
+);
+
+it.each(listSeeds(cases(60)))("an account follows the model across changes (SEED=%i)", (seed) =>
+  checkSeed(seed, true),
+);

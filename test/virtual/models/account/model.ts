@@ -1,0 +1,832 @@
+/**
+ * What the manual promises for one customer's account. The model knows no isolates, owners or addresses, and imports
+ * nothing from the product. It throws `Unspecified` for a step whose result the manual leaves open.
+ */
+import { getWindow, isCalendar, LENGTHS_MS, type Span } from "./periods.ts";
+import { DAY, HOUR, MINUTE, RULE, SECOND, type Step, type Terms, type Version } from "./program.ts";
+
+export class Unspecified extends Error {}
+
+function assume(condition: boolean): asserts condition {
+  if (!condition) {
+    throw new Unspecified();
+  }
+}
+
+/** One number for each credit: the time at which it expires. */
+type Credits = number[];
+
+interface Period extends Span {
+  end: number;
+  /** True if an edit has moved its end. */
+  isCut?: true;
+  /** The counter. */
+  count: number;
+  /** The part of the counter that credits have not paid for. */
+  own: number;
+  topUp: number;
+  /** The parts of `own` that top-ups have paid for, and that nothing has. */
+  spentTopUp: number;
+  overage: number;
+  /** The overage from before a reset or an edit, which the counter no longer has. */
+  clearedOverage: number;
+  /** The levels of the warnings so far, or `undefined` if that is unspecified. */
+  warned: number[] | undefined;
+  /** The credits that the period has spent, in that order. */
+  paid: Credits;
+  /** The limit with top-ups, as of the last step in the period. */
+  quota: number;
+}
+
+interface Reservation {
+  readonly id: number;
+  readonly cost: number;
+  readonly until: number;
+  readonly credits: Credits;
+  period: Period;
+  isExpired: boolean;
+  /** What purchases have paid for it when it expired. */
+  prepaid: number;
+}
+
+/** Plain data, so that a step can be tried on a copy. */
+export interface Account {
+  now: number;
+  /** The version of the customer's last call. */
+  version: Version;
+  deployed: Version;
+  /** The last one is the current period. A sliding window has one without an end. */
+  periods: Period[];
+  /** Under a sliding window, the time at which each unit of the counter expires. */
+  expiries: number[];
+  /** What the next period has to pay for. */
+  debt: number;
+  balance: Credits;
+  owed: number;
+  reservations: Reservation[];
+  /** The plan or the limit of the last request, for as long as the manual promises to keep it. */
+  planLimit: number | undefined;
+  override: { readonly limit: number; readonly windowMs: number; readonly until: number } | undefined;
+  bannedUntil: number;
+  /** When each idempotency key was first used. */
+  keys: Record<string, number>;
+  /** The times at which the counter is unspecified. */
+  unsure: Span[];
+  /** Until when the counter of each kind of window that the customer has left may return. */
+  leftUntil: Record<string, number>;
+  /** The limit of the latest request in this period, for `peek`. It is `null` if that is unspecified. */
+  requestLimit: number | undefined | null;
+  lastCost: number;
+  /** The credits that were spent since the last purchase, and the highest level of a warning about them. */
+  purchase: { spent: number; warned: number } | undefined;
+  /** The totals of the usage records. */
+  invoice: { allowed: number; refunded: number; prepaid: number; overage: number };
+  /** Each recorded cost, and each refund as a negative cost at the time of its charge. */
+  usage: (readonly [at: number, cost: number])[];
+}
+
+/** Returns the anchor of a calendar window, or the end of any window that is aligned by the key. */
+export type GetOrigin = (version: Version) => number | undefined;
+
+type Expectation = Record<string, unknown>;
+type StepOf<Kind> = Step & { readonly kind: Kind };
+
+const createPeriod = (span: Span, debt = 0): Period => ({
+  ...span,
+  count: debt,
+  own: debt,
+  topUp: 0,
+  spentTopUp: 0,
+  overage: 0,
+  clearedOverage: 0,
+  warned: debt > 0 ? undefined : [],
+  paid: [],
+  quota: 0,
+});
+
+export const createAccount = (version: Version, now: number): Account => ({
+  now,
+  version,
+  deployed: version,
+  periods: [createPeriod({ start: 0, end: 0 })],
+  expiries: [],
+  debt: 0,
+  balance: [],
+  owed: 0,
+  reservations: [],
+  planLimit: undefined,
+  override: undefined,
+  bannedUntil: 0,
+  keys: {},
+  unsure: [],
+  leftUntil: {},
+  requestLimit: undefined,
+  lastCost: 0,
+  purchase: undefined,
+  invoice: { allowed: 0, refunded: 0, prepaid: 0, overage: 0 },
+  usage: [],
+});
+
+const getKind = ({ shape }: Version): string => `${shape.algorithm} ${shape.window}`;
+const isSliding = ({ shape }: Version): boolean => shape.algorithm === "sliding-window";
+const repeat = (count: number, value: number): number[] => Array<number>(count).fill(value);
+const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
+
+function readLimit({ plan, limit }: Terms): number | undefined {
+  const value = limit ?? (plan && { ...RULE.limits, free: RULE.limit }[plan]);
+  return value === "unlimited" ? Number.POSITIVE_INFINITY : value;
+}
+
+export class Model {
+  readonly #account: Account;
+  readonly #getOrigin: GetOrigin;
+
+  constructor(account: Account, getOrigin: GetOrigin) {
+    this.#account = account;
+    this.#getOrigin = getOrigin;
+  }
+
+  /** Changes the account, and returns the fields that the step's result must have. */
+  apply(step: Step): Expectation {
+    const account = this.#account;
+    // An owner notices an expired reservation with the next call, and lets that call's plan pay for it.
+    const expiresNow = this.#open.some(({ until }) => until <= step.at);
+    const keepsPlan =
+      step.kind === "peek" || [undefined, account.planLimit].includes(readLimit(step as Terms));
+    assume(!expiresNow || keepsPlan || (!this.#hasCredits && this.#period.topUp === 0));
+    this.#advance(step.at);
+    if (step.kind === "deploy") {
+      this.#deploy({ shape: step.shape, secret: step.secret });
+      return {};
+    }
+    this.#move();
+    // Without a receipt, the application makes no call.
+    assume(step.kind !== "settle" || account.reservations.some(({ id }) => id === step.id));
+
+    const before = { limit: account.planLimit, override: account.override };
+    const expectation = this.#call(step);
+    if (account.planLimit !== undefined) {
+      this.#period.quota = this.#getQuota();
+    }
+    this.#coverOverage();
+    // Free quota would pay in place of a reservation's credits.
+    assume(
+      this.#open.every(
+        ({ credits, period }) =>
+          credits.length === 0 || period !== this.#period || this.#getFreeQuota() === 0,
+      ),
+    );
+
+    const hasNewLimit = before.limit !== account.planLimit || before.override !== account.override;
+    return { ...expectation, ...this.#warn(step, expectation, hasNewLimit) };
+  }
+
+  /** A higher plan, or quota that a reservation has left, pays for overage. */
+  #coverOverage(): void {
+    const period = this.#period;
+    if (period.overage === 0 || isSliding(this.#account.version)) {
+      return;
+    }
+    assume(this.#account.override === undefined && this.#isSure);
+    const excess = this.#getOwnUsage(period) - period.spentTopUp - this.#getLimit();
+    const covered = Math.max(0, period.overage - Math.max(0, excess));
+    period.overage -= covered;
+    this.#account.invoice.overage -= covered;
+  }
+
+  /** Leaves the warnings open until the next period, and those about credits until the next purchase. */
+  #forgetWarnings(): void {
+    this.#period.warned = undefined;
+    this.#account.purchase = undefined;
+  }
+
+  /** Returns the usage and the limit to which the levels of the current period refer. */
+  #measure(): { used: number; limit: number } {
+    const { balance, debt } = this.#account;
+    const period = this.#period;
+    const credits = balance.length + sum(this.#open.map((reservation) => reservation.credits.length));
+    const quota = credits > 0 ? Math.max(this.#getQuota(), this.#getOwnUsage(period)) : this.#getQuota();
+    return { used: period.count + debt, limit: quota + period.count - period.own + credits };
+  }
+
+  #warn(step: Step, { success, served }: Expectation, hasNewLimit: boolean): Expectation {
+    const account = this.#account;
+    const period = this.#period;
+    const isPlain =
+      account.planLimit !== undefined &&
+      account.override === undefined &&
+      this.#isSure &&
+      !isSliding(account.version) &&
+      this.#open.every((reservation) => reservation.period === period);
+    if (!isPlain) {
+      // An empty account has nothing to announce.
+      if (period.count > 0 || this.#hasCredits || this.#open.length > 0) {
+        this.#forgetWarnings();
+      }
+      return {};
+    }
+    if (hasNewLimit && period.warned?.length) {
+      period.warned = undefined;
+    }
+
+    const { purchase, balance, owed, lastCost } = account;
+    const isPrepaid = account.planLimit === 0;
+    const held = sum(this.#open.map(({ credits }) => credits.length));
+    const spent = purchase?.spent ?? 0;
+    const { used, limit } = isPrepaid
+      ? { used: spent, limit: spent + balance.length + held - owed }
+      : this.#measure();
+    const hasReached = (level: number): boolean => limit > 0 && used / limit >= level;
+    if (["reset", "topUp", "buy"].includes(step.kind) && period.warned?.length) {
+      period.warned = isPrepaid ? undefined : period.warned.filter(hasReached);
+    }
+    if (isPrepaid ? purchase === undefined || !this.#hasCredits : period.warned === undefined) {
+      return {};
+    }
+
+    const isRequest = step.kind === "limit" || step.kind === "reserve";
+    const rejected = isRequest && success === false && !this.#isBanned ? step.cost : 0;
+    const left = limit - used;
+    const hasRunOut =
+      limit > 0 &&
+      rejected > Math.max(0, left) &&
+      (rejected <= limit || this.#hasCredits) &&
+      (left < limit / 10 || left < lastCost);
+    const due = RULE.warn_at.filter(
+      (level) =>
+        (isPrepaid ? level > (purchase?.warned ?? 0) : !period.warned?.includes(level)) &&
+        (hasReached(level) || (level === 1 && hasRunOut)),
+    );
+
+    if (purchase !== undefined && isPrepaid) {
+      purchase.warned = Math.max(purchase.warned, ...due);
+    } else {
+      period.warned?.push(...due);
+    }
+    return {
+      warnings: due.map((level) => (served === undefined ? `${level} at ${used} of ${limit}` : `${level}`)),
+    };
+  }
+
+  #record(cost: number): void {
+    this.#account.invoice.allowed += cost;
+    this.#account.usage.push([this.#account.now, cost]);
+  }
+
+  /** Notes the credits that usage has spent, or that have returned. */
+  #spendCredits(amount: number): void {
+    const { invoice, purchase } = this.#account;
+    invoice.prepaid += amount;
+    if (purchase !== undefined) {
+      purchase.spent = Math.max(0, purchase.spent + amount);
+    }
+  }
+
+  get #period(): Period {
+    return this.#account.periods.at(-1) as Period;
+  }
+
+  get #open(): Reservation[] {
+    return this.#account.reservations.filter(({ isExpired }) => !isExpired);
+  }
+
+  get #isSure(): boolean {
+    const { unsure, now } = this.#account;
+    return !unsure.some(({ start, end }) => start <= now && now < end);
+  }
+
+  get #hasAnchor(): boolean {
+    const { version } = this.#account;
+    return isCalendar(version.shape) && this.#getOrigin(version) !== undefined;
+  }
+
+  get #isBanned(): boolean {
+    return this.#account.bannedUntil > this.#account.now;
+  }
+
+  /** The balance waits under a rule that cannot have credits. */
+  get #spendable(): Credits {
+    return isSliding(this.#account.version) ? [] : this.#account.balance;
+  }
+
+  get #hasCredits(): boolean {
+    const { balance, owed, periods, version, now } = this.#account;
+    const isRefundable = periods.some(({ paid, end }) => paid.length > 0 && now < end + 90 * DAY);
+    const isHeld = this.#open.some(({ credits }) => credits.length > 0);
+    return !isSliding(version) && (balance.length > 0 || owed > 0 || isRefundable || isHeld);
+  }
+
+  #getWindow(version: Version, at: number): Span {
+    return isSliding(version)
+      ? { start: at, end: Number.POSITIVE_INFINITY }
+      : getWindow(version.shape, this.#getOrigin(version), at);
+  }
+
+  #getLimit(planLimit = this.#account.planLimit): number {
+    const { override, version } = this.#account;
+    const limit = override
+      ? Math.ceil((override.limit * LENGTHS_MS[version.shape.window]) / override.windowMs)
+      : planLimit;
+    assume(limit !== undefined);
+    return limit;
+  }
+
+  /** Returns what the current period pays for before credits do. */
+  #getQuota(planLimit?: number): number {
+    const limit = this.#getLimit(planLimit);
+    const { own, topUp, spentTopUp } = this.#period;
+    // Usage above the plan's limit does not consume a top-up.
+    return limit === 0 ? 0 : Math.max(limit, spentTopUp < topUp ? own - spentTopUp : 0) + topUp;
+  }
+
+  #getOwnUsage(period: Period): number {
+    const held = this.#open.filter((reservation) => reservation.period === period || !this.#hasCredits);
+    return period.own + sum(held.map(({ cost, credits }) => cost - credits.length));
+  }
+
+  #getFreeQuota(planLimit?: number): number {
+    return Math.max(0, this.#getQuota(planLimit) - this.#getOwnUsage(this.#period));
+  }
+
+  #getRemaining(planLimit?: number): number {
+    const isSuspended = this.#isBanned || this.#account.override?.limit === 0;
+    return isSuspended ? 0 : this.#getFreeQuota(planLimit) + this.#spendable.length;
+  }
+
+  #describe(planLimit = this.#account.planLimit, isLimit = false): Expectation {
+    const { owed, override, version, debt } = this.#account;
+    // The result of `limit` may include credits that a reservation holds.
+    const isOpen = isSliding(version) || (isLimit && this.#open.some(({ credits }) => credits.length > 0));
+    const credits = isOpen ? {} : { credits: this.#spendable.length - owed };
+    if (!this.#isSure || (planLimit ?? override) === undefined) {
+      return credits;
+    }
+    const used = this.#period.count + debt + sum(this.#open.map(({ cost }) => cost));
+    return { ...credits, used, remaining: this.#getRemaining(planLimit) };
+  }
+
+  #deposit(credits: Credits): void {
+    const account = this.#account;
+    const all = [...account.balance, ...credits.filter((until) => until > account.now)].sort((a, b) =>
+      a === b ? 0 : a - b,
+    );
+    account.balance = all.slice(account.owed);
+    account.owed = Math.max(0, account.owed - all.length);
+  }
+
+  #withdraw(amount: number): Credits {
+    const taken = this.#account.balance.splice(0, amount);
+    this.#account.owed += amount - taken.length;
+    return [...taken, ...repeat(amount - taken.length, Number.POSITIVE_INFINITY)];
+  }
+
+  #count(period: Period, own: number, credits: Credits): void {
+    const { version, expiries, invoice, now } = this.#account;
+    if (period.spentTopUp < period.topUp && period === this.#period && own > 0) {
+      const beyondPlan = period.own + own - (this.#getQuota() - period.topUp);
+      const spent = this.#getLimit() === 0 ? 0 : Math.min(period.topUp, beyondPlan);
+      invoice.prepaid += Math.max(0, spent - period.spentTopUp);
+      period.spentTopUp = Math.max(spent, period.spentTopUp);
+    }
+    this.#spendCredits(credits.length);
+    period.count += own + credits.length;
+    period.own += own;
+    period.paid.push(...credits);
+    if (isSliding(version) && period === this.#period) {
+      expiries.push(...repeat(own, now + LENGTHS_MS[version.shape.window]));
+    }
+  }
+
+  /** The period's quota pays first, and then the credits. Returns the rest. */
+  #pay(cost: number): number {
+    const own = Math.min(cost, this.#getFreeQuota());
+    const mayOwe = this.#hasCredits && this.#getLimit() === 0;
+    const price = mayOwe ? cost - own : Math.min(cost - own, this.#spendable.length);
+    this.#count(this.#period, own, this.#withdraw(price));
+    return cost - own - price;
+  }
+
+  /** Free quota pays a debt at once. */
+  #payDebt(): void {
+    const account = this.#account;
+    if (account.debt > 0) {
+      assume(this.#isSure && this.#getLimit() >= account.debt && this.#open.length === 0);
+      account.debt = this.#pay(account.debt);
+    }
+  }
+
+  #advance(now: number): void {
+    const account = this.#account;
+    for (const reservation of this.#open.sort((a, b) => a.until - b.until)) {
+      if (reservation.until <= now) {
+        this.#advanceClock(reservation.until);
+        // The cost is on no invoice until it is settled.
+        const { prepaid } = account.invoice;
+        this.#endReservation(reservation, reservation.cost);
+        reservation.prepaid = account.invoice.prepaid - prepaid;
+        account.invoice.prepaid = prepaid;
+        this.#forgetWarnings();
+      }
+    }
+    this.#advanceClock(now);
+
+    // A call takes some time, in which nothing may end.
+    const ends = [this.#period.end, ...account.expiries, ...account.unsure.flatMap(Object.values)];
+    assume(!ends.some((end) => now - 5 * SECOND < end && end < now + 10 * SECOND));
+  }
+
+  #advanceClock(now: number): void {
+    const account = this.#account;
+    account.now = now;
+    while (this.#period.end <= now) {
+      const { end } = this.#period;
+      const window = this.#getWindow(account.version, account.debt > 0 ? end : now);
+      account.periods.push(createPeriod({ ...window, start: Math.max(end, window.start) }, account.debt));
+      Object.assign(account, { debt: 0, planLimit: undefined, requestLimit: undefined });
+    }
+    if (isSliding(account.version)) {
+      account.requestLimit &&= null;
+      account.expiries = account.expiries.filter((until) => until > now);
+      this.#period.count = this.#period.own = account.expiries.length;
+    }
+
+    if (account.balance.some((until) => until <= now)) {
+      account.balance = account.balance.filter((until) => until > now);
+      this.#forgetWarnings();
+    }
+    if (account.override !== undefined && account.override.until <= now) {
+      account.override = undefined;
+    }
+    if (this.#period.count === 0 && this.#period.topUp === 0) {
+      account.planLimit = undefined;
+    }
+  }
+
+  #deploy(version: Version): void {
+    const account = this.#account;
+    if (this.#period.topUp > 0 && getKind(version) !== getKind(account.version)) {
+      // Otherwise it is open how much of the top-up is unspent, or in which form it waits.
+      const isPlain = account.override === undefined && this.#open.length === 0 && this.#isSure;
+      assume(isPlain && !isSliding(version) && this.#getLimit() > 0 && Number.isFinite(this.#getLimit()));
+    }
+    // Quota that an edit frees may pay in place of a reservation's credits.
+    const holdsCredits = this.#open.length > 0 && (this.#hasCredits || account.balance.length > 0);
+    const mayShift = version.shape.align === "key" || account.version.shape.align === "key";
+    assume(!holdsCredits || (!mayShift && isSliding(version) === isSliding(account.version)));
+    account.deployed = version;
+  }
+
+  /** The first call after a deployment takes the account to the new version. */
+  #move(): void {
+    const account = this.#account;
+    const { version, deployed, now } = account;
+    if (version === deployed) {
+      return;
+    }
+    const period = this.#period;
+    const window = this.#getWindow(deployed, now);
+    const length = LENGTHS_MS[deployed.shape.window];
+
+    if (getKind(version) === getKind(deployed)) {
+      // Between the ends of the old and the new window, only a part of the counter has expired.
+      if (window.end !== period.end) {
+        const end = Math.max(window.end, period.end);
+        const hasRest = account.debt > 0 || this.#open.length > 0;
+        account.unsure.push({
+          start: Math.min(window.end, period.end),
+          end: hasRest ? end + 2 * length : end,
+        });
+        Object.assign(period, { end, isCut: true });
+      }
+      account.version = deployed;
+      return;
+    }
+
+    const unspent = period.topUp > 0 ? Math.min(period.topUp, this.#getFreeQuota()) : 0;
+    this.#deposit(repeat(unspent, period.end));
+    const countsUntil = Math.min(period.end, now + LENGTHS_MS[version.shape.window] + DAY);
+    account.leftUntil[getKind(version)] = countsUntil + (account.debt + this.#open.length > 0 ? 32 * DAY : 0);
+    // An undone edit may find its counter again, and an open reservation may count in either window.
+    const reservedUntil = this.#open.length > 0 ? now + length + DAY + HOUR : 0;
+    account.unsure = [{ start: 0, end: Math.max(account.leftUntil[getKind(deployed)] ?? 0, reservedUntil) }];
+
+    const clearedOverage = period.clearedOverage + period.overage;
+    Object.assign(period, {
+      end: now,
+      isCut: true,
+      quota: period.quota - unspent,
+      overage: 0,
+      clearedOverage,
+    });
+    account.periods.push(createPeriod({ start: now, end: window.end }));
+    account.requestLimit = null;
+    account.purchase = unspent > 0 || isSliding(deployed) ? undefined : account.purchase;
+    account.reservations = this.#open;
+    Object.assign(account, { version: deployed, expiries: [], debt: 0, planLimit: undefined });
+  }
+
+  #call(step: Exclude<Step, { kind: "deploy" }>): Expectation {
+    const account = this.#account;
+    const getEnd = (seconds: number | "forever"): number =>
+      seconds === "forever" ? Number.POSITIVE_INFINITY : account.now + seconds * SECOND;
+
+    switch (step.kind) {
+      case "limit":
+      case "peek":
+      case "reserve":
+        return this.#request(step);
+      case "burst":
+        return this.#burst(step);
+      case "settle":
+        this.#settle(step);
+        return { result: true };
+      case "charge":
+      case "topUp":
+      case "buy":
+      case "refund":
+        return this.#adjust(step);
+      case "forget": {
+        const keys = Object.fromEntries(Object.keys(account.keys).map((key) => [key, 0]));
+        Object.assign(account, createAccount(account.version, account.now), { keys });
+        return { result: true };
+      }
+      case "reset":
+        assume(this.#open.length === 0);
+        this.#period.clearedOverage += this.#period.overage;
+        Object.assign(this.#period, { count: 0, own: 0, spentTopUp: 0, overage: 0 });
+        Object.assign(account, { expiries: [], debt: 0, reservations: [] });
+        break;
+      case "block":
+        account.bannedUntil = Math.max(account.bannedUntil, getEnd(step.seconds));
+        break;
+      case "unban": {
+        const found = this.#isBanned;
+        account.bannedUntil = 0;
+        return { found };
+      }
+      case "override": {
+        assume(this.#open.length === 0 || this.#period.topUp === 0);
+        this.#forgetWarnings();
+        const windowMs = LENGTHS_MS[account.version.shape.window];
+        account.override = { limit: step.limit, windowMs, until: getEnd(step.seconds) };
+        // An override takes the place of a limit from code.
+        account.planLimit = undefined;
+        break;
+      }
+      case "removeOverride":
+        account.override = undefined;
+        break;
+    }
+    return {};
+  }
+
+  /** A call may omit the anchor only while the customer's counter keeps it. */
+  #assumeAnchor({ anchor }: Terms): void {
+    assume(!this.#hasAnchor || anchor !== undefined || this.#account.planLimit !== undefined);
+  }
+
+  #keepPlan(terms: Terms): void {
+    const account = this.#account;
+    const isReplaced = terms.limit !== undefined && account.override !== undefined;
+    account.planLimit = isReplaced ? undefined : (readLimit(terms) ?? account.planLimit);
+  }
+
+  #burst(step: StepOf<"burst"> & Terms & { cost: number }): Expectation {
+    // A request would wait for reserved quota.
+    assume(this.#open.length === 0);
+    const results = repeat(step.cost, 1).map((cost) => this.#request({ ...step, kind: "limit", cost }));
+    return { served: results.filter(({ success }) => success).length };
+  }
+
+  #request(step: Extract<Step, { kind: "limit" | "peek" | "reserve" }>): Expectation {
+    const account = this.#account;
+    const planLimit =
+      readLimit(step) ?? (account.requestLimit === undefined ? RULE.limit : account.requestLimit);
+    assume(planLimit !== null);
+    this.#assumeAnchor(step);
+    if (step.kind === "peek") {
+      const success = this.#isSure && { success: this.#getRemaining(planLimit) > 0 };
+      return { ...this.#describe(planLimit), ...success, ...(this.#isBanned && { success: false }) };
+    }
+
+    assume(this.#isSure);
+    // A larger plan could use quota that a debt already claims.
+    assume(account.debt === 0 || this.#getRemaining(planLimit) === 0);
+    if (step.cost > this.#getRemaining(planLimit)) {
+      // An isolate may reject a request from memory, so that the owner never learns its plan.
+      const isSamePlan = planLimit === account.planLimit;
+      assume(isSamePlan || this.#period.topUp === 0 || this.#open.length === 0);
+      account.planLimit = isSamePlan ? planLimit : undefined;
+      account.requestLimit = planLimit === account.requestLimit ? planLimit : null;
+      return { success: false };
+    }
+
+    this.#keepPlan(step);
+    Object.assign(account, { requestLimit: planLimit, lastCost: step.cost });
+    if (step.kind === "reserve") {
+      const credits = this.#withdraw(Math.max(0, step.cost - this.#getFreeQuota()));
+      const until = account.now + step.hold * SECOND;
+      const { id, cost } = step;
+      account.reservations.push({
+        id,
+        cost,
+        until,
+        credits,
+        period: this.#period,
+        isExpired: false,
+        prepaid: 0,
+      });
+    } else {
+      this.#pay(step.cost);
+      this.#record(step.cost);
+    }
+    return { success: true, ...this.#describe(planLimit, step.kind === "limit") };
+  }
+
+  /** Charges a reservation to what it holds, and releases the rest. */
+  #endReservation(reservation: Reservation, cost: number): void {
+    const { credits } = reservation;
+    const period = this.#hasCredits ? reservation.period : this.#period;
+    const price = Math.max(0, cost - (reservation.cost - credits.length));
+    Object.assign(reservation, { isExpired: true, period });
+    this.#count(period, cost - price, credits.slice(0, price));
+    this.#deposit(credits.slice(price));
+  }
+
+  #settle({ id, cost }: StepOf<"settle"> & { id: number; cost: number }): void {
+    const account = this.#account;
+    const reservation = account.reservations.find((candidate) => candidate.id === id) as Reservation;
+    const unused = Math.max(0, reservation.cost - cost);
+    const excess = Math.max(0, cost - reservation.cost);
+    this.#record(cost);
+
+    // Credits that were spent beside a reservation may return if it leaves some of the period's quota.
+    const { period } = reservation;
+    const mayReturnCredits = period.paid.length + reservation.credits.length > 0;
+    if (reservation.isExpired) {
+      assume(account.now < reservation.until + 20 * HOUR && account.debt === 0 && this.#isSure);
+      assume(!isSliding(account.version) && period.count >= unused);
+      assume(period.overage === 0 && (period === this.#period || period.topUp === 0));
+      const { prepaid } = account.invoice;
+      this.#lower(period, unused);
+      const returned = prepaid - account.invoice.prepaid;
+      account.invoice.prepaid += Math.min(reservation.prepaid, cost + returned);
+    } else {
+      assume(!isSliding(account.version) || cost === 0);
+      assume(period === this.#period || period.topUp === 0 || !this.#hasCredits);
+      this.#endReservation(reservation, cost - excess);
+      assume(!mayReturnCredits || period.paid.length === 0 || this.#getOwnUsage(period) >= period.quota);
+      if (unused > 0) {
+        this.#payDebt();
+      }
+    }
+    account.reservations = account.reservations.filter((other) => other !== reservation);
+
+    if (excess > 0) {
+      assume(this.#isSure && account.override === undefined && this.#open.length === 0);
+      account.debt += this.#pay(excess);
+      assume(account.debt <= Math.min(RULE.limit, this.#getLimit()));
+    }
+  }
+
+  /** Cancels the period's overage, and then returns its credits, its top-ups and its quota. Returns what has been undone. */
+  #lower(period: Period, cost: number, cancelsOverage = false): number {
+    const { invoice, now } = this.#account;
+    const { count, own } = period;
+    const isRefundable = now < period.end + 90 * DAY;
+    const counted = cancelsOverage && isRefundable ? Math.min(cost, period.overage) : 0;
+    const cleared = cancelsOverage && isRefundable ? Math.min(cost - counted, period.clearedOverage) : 0;
+    period.overage -= counted;
+    period.clearedOverage -= cleared;
+    invoice.overage -= counted + cleared;
+
+    const rest = cost - counted - cleared;
+    const returned = isRefundable ? period.paid.splice(Math.max(0, period.paid.length - rest)) : [];
+    this.#deposit(returned);
+    this.#spendCredits(-returned.length);
+    period.count = Math.max(0, count - cost);
+    period.own = Math.max(0, Math.min(period.count, own - (cost - returned.length)));
+    if (period !== this.#period) {
+      return counted + cleared + returned.length;
+    }
+
+    const toTopUp = Math.min(period.spentTopUp, Math.max(0, own - period.own - counted));
+    period.spentTopUp -= toTopUp;
+    invoice.prepaid -= toTopUp;
+    return Math.max(count - period.count, counted + cleared + returned.length + toTopUp);
+  }
+
+  /** A refund with the time of its charge counts up to that period's usage, even if it undoes nothing. */
+  #recordRefund(cost: number, chargedAt: number | undefined, undone: number): void {
+    const { usage, invoice, version, now } = this.#account;
+    let refundable = 0;
+    if (chargedAt !== undefined) {
+      assume(now - chargedAt > 2 * MINUTE);
+      const { start, end } = isCalendar(version.shape)
+        ? this.#getWindow(version, chargedAt)
+        : getWindow({ window: "month" }, undefined, chargedAt);
+      refundable = sum(usage.filter(([at]) => start <= at && at < end).map(([, used]) => used));
+    }
+    const refunded = Math.min(cost, Math.max(undone, refundable));
+    invoice.refunded += refunded;
+    usage.push([chargedAt ?? now, -refunded]);
+  }
+
+  /** Returns how much of the cost it has undone. */
+  #refund(cost: number, chargedAt: number | undefined): number {
+    const account = this.#account;
+    const { periods, version, now } = account;
+    const current = this.#period;
+    if (isSliding(version)) {
+      assume(chargedAt === undefined && periods.every(({ paid }) => paid.length === 0));
+      assume(periods.every(({ overage, clearedOverage }) => overage + clearedOverage === 0));
+      const { length } = account.expiries.splice(Math.max(0, account.expiries.length - cost));
+      current.count = current.own = account.expiries.length;
+      return length;
+    }
+
+    const at = chargedAt ?? now;
+    const period = periods.find(({ start, end }) => start <= at && at < end);
+    // After an edit, the current window can overlap earlier periods.
+    const { start } = this.#getWindow(version, now);
+    const hasPayments = ({ paid, overage, clearedOverage }: Period): boolean =>
+      paid.length + overage + clearedOverage > 0;
+    assume(
+      !periods.some(
+        (other) =>
+          other !== period &&
+          other !== current &&
+          other.end > Math.min(at, start) - 31 * DAY &&
+          other.isCut &&
+          hasPayments(other),
+      ),
+    );
+    if (period === current) {
+      const cancelled = Math.min(cost, account.debt);
+      account.debt -= cancelled;
+      return cancelled + this.#lower(current, cost - cancelled, true);
+    }
+    assume(at < start || (current.count === 0 && !hasPayments(current)));
+    return period === undefined ? 0 : this.#lower(period, cost, true);
+  }
+
+  #adjust(step: Extract<Step, { kind: "charge" | "topUp" | "buy" | "refund" }>): Expectation {
+    const account = this.#account;
+    const { idempotencyKey: key } = step;
+    const canHaveCredits = !isSliding(account.version);
+    assume(canHaveCredits || step.kind === "charge" || step.kind === "refund");
+    this.#assumeAnchor(step);
+
+    const usedAt = key === undefined ? undefined : account.keys[key];
+    if (usedAt !== undefined) {
+      assume(account.now < usedAt + 34 * DAY);
+      const { remaining: _, ...fields } = this.#describe();
+      return { ...fields, duplicate: true };
+    }
+    if (key !== undefined) {
+      account.keys[key] = account.now;
+    }
+
+    if (step.kind === "refund") {
+      assume(this.#isSure);
+      assume(step.chargedAt === undefined || step.anchor !== undefined || !this.#hasAnchor);
+      this.#recordRefund(step.cost, step.chargedAt, this.#refund(step.cost, step.chargedAt));
+      return { ...this.#describe(readLimit(step)), duplicate: false };
+    }
+
+    this.#keepPlan(step);
+    if (step.kind === "buy") {
+      assume(this.#open.every(({ period }) => period === this.#period));
+      this.#buy(step.amount, step.expiresAt);
+    } else if (step.kind === "topUp") {
+      assume(this.#isSure && this.#open.length === 0 && this.#getLimit() >= 0);
+      this.#period.topUp += step.amount;
+      this.#payDebt();
+    } else {
+      assume(this.#isSure && account.debt === 0 && account.override?.limit !== 0);
+      const overage = this.#pay(step.amount);
+      this.#count(this.#period, overage, []);
+      this.#period.overage += overage;
+      account.invoice.overage += overage;
+      this.#record(step.amount);
+    }
+    return { ...this.#describe(), duplicate: false };
+  }
+
+  #buy(amount: number, expiresAt = Number.POSITIVE_INFINITY): void {
+    const account = this.#account;
+    assume(expiresAt > account.now + 10 * SECOND);
+    if (amount > 0) {
+      this.#deposit(repeat(amount, expiresAt));
+      account.purchase = { spent: 0, warned: 0 };
+      this.#payDebt();
+      return;
+    }
+
+    // Credits without an expiry time are taken back first.
+    assume(this.#open.length === 0);
+    const lasting = account.balance.filter((until) => until === expiresAt).length;
+    const removed = account.balance.splice(account.balance.length - Math.min(lasting, -amount));
+    this.#withdraw(-amount - removed.length);
+  }
+}

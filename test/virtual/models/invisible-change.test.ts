@@ -1,0 +1,40 @@
+/**
+ * Runs one customer's random program twice: with a change at a random step, and with a deployment that changes nothing.
+ * Every result, every warning and the usage must be equal. `SEED=7` replays one case, and `SEED=1000 SEEDS=500` runs 500.
+ */
+import { it } from "vitest";
+import { seededRandom } from "../../../simulation/tools/random.ts";
+import { cases } from "../../length.ts";
+import { type Comparison, check } from "./account/check.ts";
+import { CALENDAR_SHAPES, drawProgram, type Program, type Version } from "./account/program.ts";
+import { runProgram } from "./account/run.ts";
+import { listSeeds, pick } from "./plain-object/draw.ts";
+
+async function compareWithControl(program: Program): Promise<Comparison> {
+  const steps = program.steps.map((step) =>
+    step.kind === "deploy" ? { ...step, ...program.version } : step,
+  );
+  const [actual, control] = [await runProgram(program), await runProgram({ ...program, steps })];
+
+  // A field that only the changed run has is a difference too.
+  const expected = control.map((observation, index) => ({
+    ...Object.fromEntries(Object.keys(actual[index] ?? {}).map((field) => [field, undefined])),
+    ...observation,
+  }));
+  return { program, actual, expected };
+}
+
+function checkChange(seed: number, change: (version: Version) => Version): Promise<void> {
+  const random = seededRandom(seed);
+  const version = { shape: pick(random, CALENDAR_SHAPES), secret: pick(random, [0, 1]) };
+  const options = { seed, version, hasAnchor: random() < 0.4, deployments: [[change(version)]] };
+  return check(drawProgram(random, options), compareWithControl);
+}
+
+it.each(listSeeds(cases(30)))("a new secret is invisible (SEED=%i)", (seed) =>
+  checkChange(seed, ({ shape, secret }) => ({ shape, secret: secret + 1 })),
+);
+
+it.each(listSeeds(cases(30)))("an edit of owners is invisible (SEED=%i)", (seed) =>
+  checkChange(seed, ({ shape, secret }) => ({ shape: { ...shape, owners: 64 }, secret })),
+);
