@@ -251,7 +251,7 @@ it("a collector keeps its usage data beside the placeholder row that version 0.1
 
   expect(await runDurableObjectAlarm(collector)).toBe(true);
   expect((await collector.usage({ from: hour, to: hour + 1, by: "hour" })).rows).toEqual([
-    ["a", hour, 7, 0, null],
+    ["a", hour, 7, 0, null, undefined],
   ]);
   expect(errors).toEqual([]);
 });

@@ -92,9 +92,9 @@ it("a collector that is almost full gives up the clients of its oldest day, and 
     expect(listLacking()).toEqual([true, false]);
     expect(overflows).toEqual([from]);
     expect(collector.read({ from, to: from + 48, by: "day" })).toEqual([
-      ["others", from, 220, 2, null],
-      ["k1", from + 24, 100, 1, null],
-      ["k2", from + 24, 10, 0, null],
+      ["others", from, 220, 2, null, undefined],
+      ["k1", from + 24, 100, 1, null, undefined],
+      ["k2", from + 24, 10, 0, null, undefined],
     ]);
   });
 });
