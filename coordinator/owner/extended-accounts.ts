@@ -152,7 +152,7 @@ export class ExtendedAccounts implements AccountsWrapper {
     }
 
     const { pluginData } = account;
-    const result = this.#extension.onCommand(account, command.action, effects.reply.result, now);
+    const result = this.#extension.onCommand(account, command, effects.reply.result, now);
     if (account.pluginData === pluginData) {
       return { ...effects, reply: { ...effects.reply, result } };
     }

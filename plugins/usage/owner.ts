@@ -1,7 +1,7 @@
 /** Records usage in an owner's accounts (`logic/account-usage.ts`), and delivers it to the collectors. */
 import type { OwnerExtension, OwnerHost } from "../../coordinator/plugin.ts";
 import type { Account } from "../../shared/owner/account.ts";
-import type { Command, CommandAction, CommandResult } from "../../shared/protocol/commands.ts";
+import type { Command, CommandResult } from "../../shared/protocol/commands.ts";
 import type { GrantReply, LeaseRequest } from "../../shared/protocol/messages.ts";
 import type { KeyHash } from "../../shared/protocol/policy.ts";
 import { getRedeliveryDelay } from "../../shared/retry-policy.ts";
@@ -133,13 +133,18 @@ export class UsageOwner implements OwnerExtension {
       usage && unrecorded ? recordFigures(usage, unrecorded, earlier(chargedAt, now), policy, now) : usage;
   }
 
-  onCommand(account: Account, action: CommandAction, result: CommandResult, now: EpochMs): CommandResult {
+  onCommand(
+    account: Account,
+    { action, usageId }: Command,
+    result: CommandResult,
+    now: EpochMs,
+  ): CommandResult {
     if (action.kind === "reset" && action.forget) {
       account.pluginData = undefined;
     }
     expireSlots(account, now);
     // A refund that only changes the invoice has had an effect too.
-    if (account.unrecorded?.[0] && (getUsage(account) !== undefined || "refundable" in action)) {
+    if (account.unrecorded?.[0] && (usageId ?? getUsage(account))) {
       return { ...result, found: true };
     }
     if (action.kind === "charge" && action.usage !== undefined && result.turn?.state === "settled") {

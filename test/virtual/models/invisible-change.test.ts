@@ -6,9 +6,24 @@ import { it } from "vitest";
 import { seededRandom } from "../../../simulation/tools/random.ts";
 import { cases } from "../../length.ts";
 import { type Comparison, check } from "./account/check.ts";
-import { CALENDAR_SHAPES, drawProgram, type Program, type Version } from "./account/program.ts";
-import { runProgram } from "./account/run.ts";
+import { CALENDAR_SHAPES, drawProgram, type Program, type Step, type Version } from "./account/program.ts";
+import { type Observation, runProgram } from "./account/run.ts";
 import { listSeeds, pick } from "./plain-object/draw.ts";
+
+function isComparable(
+  field: string,
+  step: Step | undefined,
+  wanted: Observation,
+  seen: Observation,
+): boolean {
+  // A ban does not wait for the account to move, so its result may not show the quota yet.
+  if (step?.kind === "block") {
+    return ["success", "keptLongerBan", "isFallback", "warnings"].includes(field);
+  }
+  // An isolate that rejects a request from memory may not know the usage.
+  const isRejection = step?.kind === "limit" && wanted.success === false;
+  return !(isRejection && field === "used" && (wanted.used === undefined || seen.used === undefined));
+}
 
 async function compareWithControl(program: Program): Promise<Comparison> {
   const steps = program.steps.map((step) =>
@@ -16,11 +31,14 @@ async function compareWithControl(program: Program): Promise<Comparison> {
   );
   const [actual, control] = [await runProgram(program), await runProgram({ ...program, steps })];
 
-  // A field that only the changed run has is a difference too.
-  const expected = control.map((observation, index) => ({
-    ...Object.fromEntries(Object.keys(actual[index] ?? {}).map((field) => [field, undefined])),
-    ...observation,
-  }));
+  const expected = control.map((wanted, index) => {
+    // A field that only the changed run has is a difference too.
+    const seen = actual[index] as Observation;
+    const fields = Object.keys({ ...seen, ...wanted }).filter((field) =>
+      isComparable(field, program.steps[index], wanted, seen),
+    );
+    return Object.fromEntries(fields.map((field) => [field, wanted[field]]));
+  });
   return { program, actual, expected };
 }
 
