@@ -82,6 +82,10 @@ export const appliesToKey = ({ skipsIPv6 }: EarlierGroup, key: KeyMessage): bool
 export const hasLongWindow = (rule: Pick<Rule, "atOnce" | "calendar" | "window">): boolean =>
   rule.atOnce !== true && getNominalWindow(rule.calendar, rule.window) >= DAY_MS;
 
+/** An exact quota also depends on a debt, a plan and a billing day, which last as long as the account. */
+export const isExactQuota = (rule: Rule): boolean =>
+  rule.calendar !== undefined && getLocalAllowance(rule) === 0;
+
 /** Returns what an isolate tells its hub about its rules. */
 export function listUses(rules: readonly Rule[], secret: Secret): readonly RuleUse[] {
   const secretId = getSecretId(secret);
@@ -153,10 +157,6 @@ export function selectEarlierGroups(
   const uses = sources.uses.filter((use) => use.rule === "" || belongs(use));
   const roles = assignRoles(own, base, plans, groups, uses);
 
-  // An exact quota also depends on a debt, a billing day or a limit from code, which last as long as the account.
-  const isExactQuota = own.calendar !== undefined && getLocalAllowance(own) === 0;
-  const lookupWindows = isExactQuota ? RETAINED_WINDOWS : 1;
-
   return secrets.flatMap((secret) => {
     const secretId = getSecretId(secret);
     const isCurrent = secret === secrets[0];
@@ -191,6 +191,8 @@ export function selectEarlierGroups(
       const named = uses.find((use) => use.version === ruleVersion);
       const keyId = counter ? getKeyId(counter) : (listed?.keyId ?? named?.keyId);
       const hasOtherKeys = keyId !== undefined && !hasSameKeys(keyId, base);
+      // A use that names only a secret may be a hub's assumption, which must not cost a new site calls for longer.
+      const lookupWindows = isExactQuota(own) && used.some(({ rule }) => rule !== "") ? RETAINED_WINDOWS : 1;
       const windowMs = counter?.window ?? named?.unlistedMs ?? base.window;
       return [
         {
