@@ -266,7 +266,7 @@ export const SCENARIOS: Readonly<Record<string, (runtime: Runtime) => Promise<vo
       await reset("KEY_OWNER", name);
     }
     const { rows } = await env.KEY_OWNER.getByName(name).usage({ from: hour, to: hour + 1, by: "hour" });
-    expect(rows).toEqual([["0a", hour, 14, 2, null]]);
+    expect(rows).toEqual([["0a", hour, 14, 2, null, undefined]]);
   },
 
   async "an auditor's rows survive a reset"({ env, reset }) {
