@@ -25,7 +25,7 @@ it.each([{ plan: "pro" }, { limit: 1_000 }])(
       await limiter.limit("api", "ann", { ...pro, cost: 10 });
       await site.advance(MINUTE);
     }
-    expect((await limiter.peek("api", "ann")).remaining).toBe(100);
+    expect((await limiter.peek("api", "ann", { plan: "free" })).remaining).toBe(100);
     expect((await limiter.limit("api", "ann", { cost: 100 })).success).toBe(true);
     await site.resetObjects();
     await site.advance(6 * MINUTE);

@@ -76,8 +76,10 @@ export class CentralCounter {
   readonly #hasEvictions: boolean;
   /** The leases that evicted isolates may have held. */
   readonly #lostMax: number;
+  readonly #waitMs: number;
 
-  constructor(program: Program, jobs: readonly Job[]) {
+  /** @param hasOldIsolates true for isolates of version 0.11.0, which wait no longer for a hold than for other quota */
+  constructor(program: Program, jobs: readonly Job[], hasOldIsolates: boolean) {
     const { rule, hold = 1, credits = 0, windowMs = DAY } = program;
     this.#program = program;
     this.#charges = jobs.flatMap((job) => toCharge(job, program) ?? []);
@@ -86,6 +88,7 @@ export class CentralCounter {
     this.#hold = hold;
     this.#windowMs = windowMs;
     this.#isSlots = rule.algorithm === "concurrent";
+    this.#waitMs = this.#isSlots || hasOldIsolates ? WAIT_MS : getWaitMs(program.style);
     this.#hasEvictions = jobs.some(({ evictedAt }) => evictedAt !== undefined);
     this.#lostMax = this.#hasEvictions ? Math.floor(rule.limit / (windowMs > 2 * MINUTE ? 16 : 4)) : 0;
   }
@@ -118,7 +121,7 @@ export class CentralCounter {
       const isShared = this.#rejected.some(
         (other) => other !== job && Math.abs(other.decidedAt - decidedAt) < SECOND,
       );
-      const waitedUntil = askedAt + (this.#isSlots ? WAIT_MS : getWaitMs(this.#program.style));
+      const waitedUntil = askedAt + this.#waitMs;
       if (this.#isFree(askedAt, decidedAt)) {
         yield ["rejected with free quota", detail];
       }

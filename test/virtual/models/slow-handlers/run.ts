@@ -144,6 +144,7 @@ export async function run(program: Program, scenario: Scenario): Promise<Problem
     const counter = new CentralCounter(
       program,
       jobs.filter((job) => job.key === key),
+      scenario.oldIsolates !== undefined,
     );
     const { remaining, reason } = await admin.peek("work", key);
     const usage = rule.usage
