@@ -46,7 +46,7 @@ function findIneffectiveFields(rule: Rule, raw: unknown): readonly Finding[] {
   } else if (rule.align === "clock" && !ALGORITHMS[rule.algorithm].hasFixedWindows) {
     warn(
       ["align"],
-      'has no effect with a sliding window, so the quota does not reset on the clock. Set algorithm = "fixed-window", or remove align. Either edit resets the counters',
+      'has no effect with a sliding window, so the quota does not reset on the clock. Set algorithm = "fixed-window", which resets the counters, or remove align',
     );
   }
   return findings;
