@@ -80,7 +80,7 @@ function describePrevious(
   const reasons = [
     count > 0 &&
       `${countEntries(count)} under it. Move such entries with export --inactive --keys FILE, and import`,
-    neededUntil > now && `its last window ends before ${formatDay(neededUntil + DAY_MS)}`,
+    neededUntil > now && `clients can have accounts under it until ${formatDay(neededUntil + DAY_MS)}`,
     !isComplete && "some regions have not reported what depends on it",
   ].filter(Boolean);
   if (reasons.length > 0) {

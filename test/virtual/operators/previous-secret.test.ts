@@ -47,13 +47,15 @@ it("says nothing about secrets for a Worker that has always had one, or has set 
   expect(await check("--strict")).toMatchObject({ code: 0, stdout: expect.not.stringMatching(/secret/i) });
 });
 
-it("keeps the previous secret until the longest window has passed", async () => {
+it("keeps the previous secret for as long as a quota's account is stored", async () => {
   await code("limit", "api", "ann");
   await rotate();
-  await advance(6 * DAY);
+  await advance(27 * DAY);
   expect(await check("--strict")).toMatchObject({
     code: 0,
-    stdout: expect.stringContaining("keep KEY_SECRET_PREVIOUS: its last window ends before 2027-01-13"),
+    stdout: expect.stringContaining(
+      "keep KEY_SECRET_PREVIOUS: clients can have accounts under it until 2027-02-03",
+    ),
   });
 
   await advance(2 * DAY);
@@ -64,7 +66,7 @@ it("keeps the previous secret until the longest window has passed", async () => 
 
 it("does not allow the deletion while a hub is unreachable", async () => {
   await rotate();
-  await advance(8 * DAY);
+  await advance(29 * DAY);
   getSite().network.fail({ to: "apac" });
   expect((await check()).stdout).toContain("keep KEY_SECRET_PREVIOUS: some regions have not reported");
 });
@@ -74,7 +76,7 @@ it.each(["their clients return", "they are imported with their keys"])(
   async (way) => {
     await addEntries();
     await rotate();
-    await advance(8 * DAY);
+    await advance(29 * DAY);
     expect(await check("--strict")).toMatchObject({
       code: 0,
       stdout: expect.stringContaining("keep KEY_SECRET_PREVIOUS: up to 4 entries wait"),
@@ -124,7 +126,7 @@ it("does not fail for a balance that was empty before its secret was lost", asyn
   await code("limit", "api", "ann", { cost: 25 });
   await advance(8 * DAY);
   await redeploy({ KEY_SECRET: NEW });
-  await advance(8 * DAY);
+  await advance(29 * DAY);
   expect(await check("--strict")).toMatchObject({ code: 0 });
 });
 
