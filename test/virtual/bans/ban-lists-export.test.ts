@@ -64,7 +64,7 @@ it.runIf(isFull)(
     });
     const [{ version }] = (await api("rules")).body.rules;
 
-    await getSite().redeploy({ rules: { api: { ...RULE, ipv6_prefix: 48 } } });
+    await getSite().redeploy({ rules: { api: { ...RULE, ipv4_prefix: 24 } } });
     expect(await list("blocks", "")).toEqual([]);
     expect((await api("forget", { key: "ann" })).body.found.rules).toEqual(["api"]);
     const exported = (await cli("export", "--inactive", "--rule", "api")).stdout;

@@ -382,6 +382,25 @@ describe("no rule takes another's entries", () => {
   });
 });
 
+it.each([
+  ["hash", 0],
+  ["masked", 1],
+])(
+  "after an edit of ipv6_prefix under KEY_DISPLAY = %s, prune deletes no ban that applies",
+  async (KEY_DISPLAY, known) => {
+    const pages = { match: { path: "/**" }, limit: 10, window: "1m" } as const;
+    const { site, code, edit, fetch, http, listBans } = await start(pages);
+    await site.redeploy({ env: { KEY_DISPLAY } });
+    await code("block", "api", "203.0.113.9", "forever");
+    await code("block", "api", "2001:db8:1::1", "forever");
+    await edit({ ...pages, ipv6_prefix: 48 });
+
+    expect(await listBans()).toHaveLength(known);
+    expect(await http("prune", { rule: "api" })).toEqual({ removed: known, complete: true });
+    expect((await fetch("/", { ip: "203.0.113.9" })).status).not.toBe(200);
+  },
+);
+
 describe("bans of networks", () => {
   const pages = { match: { path: "/**" }, limit: 10, window: "1m" } as const;
 
