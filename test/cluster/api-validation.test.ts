@@ -109,8 +109,8 @@ describe("invalid calls", () => {
     ["POST /v1/together", { ...BULK, keys: ["a"] }, "got a list of 1", "1 to 50 hashes"],
     [
       "POST /v1/together",
-      { ...BULK, what: "reset" },
-      'what: expected "block", "unban" or "unblock", got "reset"',
+      { ...BULK, what: "forget" },
+      'what: expected "block", "unban", "unblock" or "reset", got "forget"',
     ],
     ["POST /v1/together", { ...BULK, common: 1 }, "common: expected an object of strings, got 1"],
     ["POST /v1/acquire", { ...A, waitMs: -1 }, "waitMs: expected"],
