@@ -7,7 +7,7 @@ import { isFull } from "../length.ts";
 const [WAITING_MAX, WAITING_OF_ONE_MAX] = [1_000, 200];
 
 // No rate limit gets in the way of the senders.
-const rules = { none: { match: { path: "/nothing" }, limit: 1, window: "1s" } };
+const rules = { sending: { match: { path: "/nothing" }, limit: 1, window: "1s" } };
 const chat = await startChat({ distance: 0, rules });
 afterAll(() => chat.stop());
 

@@ -83,10 +83,11 @@ it.skipIf(PREVIOUS === undefined)(
     const { RULES, RULE_IDS } = convertList(LIST, PROGRAM);
 
     await deploy(ROOT, { RULES });
-    expect(await readRemaining()).toEqual({ customer: 5, proCustomer: 8, banned: 0, attacker: 1 });
+    expect([await countAllowed(10, BANNED), await countAllowed(1, CUSTOMER)]).toEqual([0, 1]);
 
+    // The customer's request under the other id counts too.
     await deploy(ROOT, { RULES, RULE_IDS });
-    expect(await readRemaining()).toEqual({ customer: 2, proCustomer: 4, banned: 0, attacker: 0 });
+    expect(await readRemaining()).toEqual({ customer: 1, proCustomer: 4, banned: 0, attacker: 0 });
     expect(await callApi("blocks?rule=site")).toMatchObject({
       blocks: expect.arrayContaining([expect.objectContaining({ until: "forever" })]),
     });
