@@ -29,7 +29,9 @@ export class FinalUsageTable {
       const row = select(key, -result.end).find(({ start }) => start === result.start);
       return row ? { ...result, split: [row.allowed, row.rejected, row.carried] } : result;
     };
-    return keys.flatMap((key) => ends.flatMap((end) => select(key, end)).map((result) => addSplit(key, result)));
+    return keys.flatMap((key) =>
+      ends.flatMap((end) => select(key, end)).map((result) => addSplit(key, result)),
+    );
   }
 
   /** Stores the result under the first key. Does nothing if the range already has a result under any of them. */

@@ -3,7 +3,13 @@ import { USAGE_RESULT_ROWS_MAX } from "./logic/parts.ts";
 import { combineSplits, type Split } from "./logic/split.ts";
 
 /** The usage of one client. Lists of sums are sorted by key, so two lists can be merged in one pass. */
-export type ClientUsageSum = readonly [key: string, admitted: number, denied: number, label: string | null, split?: Split | undefined];
+export type ClientUsageSum = readonly [
+  key: string,
+  admitted: number,
+  denied: number,
+  label: string | null,
+  split?: Split | undefined,
+];
 
 /**
  * Thrown if a query result would need more memory than a Durable Object has, or than an isolate has that
@@ -33,7 +39,13 @@ export function mergeSums(
     }
     if (before?.[0] === key) {
       const [, admittedBefore, deniedBefore, labelBefore, splitBefore] = before;
-      sums.push([key, admittedBefore + admitted, deniedBefore + denied, label ?? labelBefore, combineSplits(splitBefore, split)]);
+      sums.push([
+        key,
+        admittedBefore + admitted,
+        deniedBefore + denied,
+        label ?? labelBefore,
+        combineSplits(splitBefore, split),
+      ]);
       index += 1;
     } else {
       sums.push(sum);

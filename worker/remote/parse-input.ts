@@ -26,7 +26,7 @@ export const EXPECTED: Expectations = {
   rule: "the name of a rule",
   key: `a string of 1 to ${KEY_TEXT_MAX} characters`,
   by: '"hash"',
-  what: '"block", "unban" or "unblock"',
+  what: '"block", "unban", "unblock" or "reset"',
   keys: `a list of 1 to ${BULK_CHANGE_MAX} hashes`,
   common: "an object of strings",
   who: `your name, in 1 to ${WHO_MAX} characters`,

@@ -43,10 +43,16 @@ export function openBook(book: Book | undefined, now: EpochMs): Book {
 /** Usage that an owner has recorded, or that a snapshot has gained. */
 export type BookedUsage = readonly [cost: number, split?: Split | undefined];
 
-const isCorrection = (cost: number, split: Split = NO_SPLIT): boolean => [cost, ...split].some((one = 0) => one < 0);
+const isCorrection = (cost: number, split: Split = NO_SPLIT): boolean =>
+  [cost, ...split].some((one = 0) => one < 0);
 
 /** @param usage no number in it is positive if it is a correction */
-export function addToBook(previous: Book | undefined, hour: number, [cost, split]: BookedUsage, now: EpochMs): Book {
+export function addToBook(
+  previous: Book | undefined,
+  hour: number,
+  [cost, split]: BookedUsage,
+  now: EpochMs,
+): Book {
   const book = openBook(previous, now);
   const version = getNextVersion(book, now);
   const index = book.entries.findLastIndex(
@@ -56,7 +62,11 @@ export function addToBook(previous: Book | undefined, hour: number, [cost, split
   const sum = combineSplits(splitBefore, split);
   // JSON would turn a missing split into `null`.
   const entry: HeldUsageEntry = sum ? [id, hour, before + cost, sum] : [id, hour, before + cost];
-  return { ...book, version, entries: book.entries.toSpliced(index < 0 ? book.entries.length : index, 1, entry) };
+  return {
+    ...book,
+    version,
+    entries: book.entries.toSpliced(index < 0 ? book.entries.length : index, 1, entry),
+  };
 }
 
 /** Returns the book to deliver when its delivery is due. It has to be stored first. */
@@ -90,7 +100,10 @@ export function subtractEntries(
     if (String(entry) !== String(counted.get(id))) {
       const [, , countedCost, countedSplit] = counted.get(id) ?? [id, hour, 0, NO_SPLIT];
       const [sum, splitSum] = gained.get(hour) ?? [0, NO_SPLIT];
-      gained.set(hour, [sum + cost - countedCost, combineSplits(splitSum, subtractSplit(split, countedSplit))]);
+      gained.set(hour, [
+        sum + cost - countedCost,
+        combineSplits(splitSum, subtractSplit(split, countedSplit)),
+      ]);
     }
   }
   return gained;

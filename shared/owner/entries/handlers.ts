@@ -102,5 +102,6 @@ export const handleShare: Handler<ActionByKind<"share">> = createHandler((accoun
   noteOwnEntries(account, now),
 );
 export const handleAdopt: Handler<ActionByKind<"adopt">> = createHandler(adoptEntries, mustBeListed);
-export const handleHandOver: Handler<ActionByKind<"hand-over">> = createHandler<ActionByKind<"hand-over">>(handOver);
+export const handleHandOver: Handler<ActionByKind<"hand-over">> =
+  createHandler<ActionByKind<"hand-over">>(handOver);
 export const handleMirror: Handler<ActionByKind<"mirror">> = createHandler(mirrorEntry);

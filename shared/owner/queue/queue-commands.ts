@@ -2,8 +2,7 @@
  * The commands for queue slots: a caller requests a slot, polls for it with its ticket, or settles it. Each
  * command is idempotent, because a ticket has one slot and a slot is settled once.
  */
-import { addFigures, notePrepaid } from "../billing/payments.ts";
-import { noteAllowedCost } from "../quota/warning.ts";
+
 import { ALGORITHMS } from "../../algorithms/table.ts";
 import type { QueueSlotResult } from "../../protocol/command-result.ts";
 import type { ActionByKind } from "../../protocol/commands.ts";
@@ -13,6 +12,7 @@ import { getDefaultHold } from "../../rules/costs/default-hold.ts";
 import { LIMIT_MAX } from "../../rules/parsing/rule-schema.ts";
 import { after, type DurationMs, durationMs, type EpochMs, earlier, later, NEVER } from "../../time.ts";
 import { type Account, getBannedUntil } from "../account.ts";
+import { addFigures, notePrepaid } from "../billing/payments.ts";
 import { sumLots } from "../credits/balance.ts";
 import { chargeCredits, isSpendingCreditsEarly, refundCredits } from "../credits/credits.ts";
 import { contains } from "../credits/holds.ts";
@@ -30,6 +30,7 @@ import {
   getUsedQuota,
   SLOT_RETRY_DELAY,
 } from "../quota/quota.ts";
+import { noteAllowedCost } from "../quota/warning.ts";
 import { reduceCharge, takeExpiredSlot } from "./expired-slots.ts";
 import { getChargeTime, type QueueSlot } from "./slot-queue.ts";
 

@@ -65,7 +65,11 @@ export const CREDIT_MUTANTS: readonly Mutant[] = [
   createMutant(
     "a refund ignores the time of its charge",
     1,
-    edit("owner/commands/adjustments.ts", "applyRefund(account, amount, now, adjustment)", "applyRefund(account, amount, now)"),
+    edit(
+      "owner/commands/adjustments.ts",
+      "applyRefund(account, amount, now, adjustment)",
+      "applyRefund(account, amount, now)",
+    ),
   ),
   createMutant(
     "a reservation holds no credits",
@@ -90,7 +94,11 @@ export const CREDIT_MUTANTS: readonly Mutant[] = [
       "if (account.key) {\n    return;",
     ),
   ),
-  createMutant("a refund returns no credits", 1, editCredits("refunded, refunded - overage, now", "refunded, 0, now")),
+  createMutant(
+    "a refund returns no credits",
+    1,
+    editCredits("refunded, refunded - overage, now", "refunded, 0, now"),
+  ),
   createMutant(
     "a refund returns credits that have expired",
     1,

@@ -66,7 +66,11 @@ describe("an unlimited plan", () => {
     await advance(MINUTE);
     expect(await code("peek", "api", "ann", { plan })).toMatchObject({ ...NO_LIMIT, used: 550, credits: 5 });
     expect(await code("usage", "api", "ann")).toMatchObject({ allowed: 550 });
-    expect(await code("peek", "api", "ann", { plan: "free" })).toMatchObject({ limit: 555, remaining: 5, used: 550 });
+    expect(await code("peek", "api", "ann", { plan: "free" })).toMatchObject({
+      limit: 555,
+      remaining: 5,
+      used: 550,
+    });
     expect(await code("peek", "api", "bob")).not.toHaveProperty("unlimited");
   });
 
