@@ -132,6 +132,9 @@ interface CounterChoice {
   readonly added: number;
 }
 
+const isUsedOnlySince = ({ slots }: Account, since: EpochMs, now: EpochMs): boolean =>
+  slots.length > 0 && slots.every(({ at, spanMs = 0 }) => at - spanMs >= since && at <= now);
+
 /** No usage may count twice. Where the overlap of two counters is unknown, the larger one therefore stands for both. */
 function chooseCounter(account: Account, arriving: Account, isReturn: boolean, now: EpochMs): CounterChoice {
   const [ownCount, arrivingCount] = [countUsage(account, [], now), countUsage(arriving, [], now)];
@@ -142,7 +145,10 @@ function chooseCounter(account: Account, arriving: Account, isReturn: boolean, n
     return { isTaken: true, added: Math.min(ownCount, account.away?.added ?? 0) };
   }
 
-  const resetOrder = arriving.forgivenUntil - account.forgivenUntil;
+  // One command resets several addresses, each at another time. It forgives nothing that was used afterwards.
+  const resetGap = arriving.forgivenUntil - account.forgivenUntil;
+  const [resetFirst, resetLast] = resetGap < 0 ? [arriving, account] : [account, arriving];
+  const resetOrder = isUsedOnlySince(resetFirst, resetLast.forgivenUntil, now) ? 0 : resetGap;
   const mayOverlap =
     (account.away ?? account.handedOver) !== undefined ||
     listNotes(account, ADOPTED_COUNT, now).length > 0 ||

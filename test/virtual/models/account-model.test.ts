@@ -107,3 +107,5 @@ it.each(listSeeds(cases(30)))("an account follows the model without a change (SE
 it.each(listSeeds(cases(60)))("an account follows the model across changes (SEED=%i)", (seed) =>
   checkSeed(seed, true),
 );
+
+it("usage since an erasure survives a further edit", () => checkSeed(44, true));
