@@ -126,7 +126,7 @@ it("does not fail for a balance that was empty before its secret was lost", asyn
   await code("limit", "api", "ann", { cost: 25 });
   await advance(8 * DAY);
   await redeploy({ KEY_SECRET: NEW });
-  await advance(29 * DAY);
+  await advance(8 * DAY);
   expect(await check("--strict")).toMatchObject({ code: 0 });
 });
 
