@@ -427,8 +427,13 @@ describeInBrowser("usage", CONCURRENT, () => {
     const statuses = await Promise.all(
       [1, 2, 3, 4].map(() => send(cluster, EVERYWHERE.slice(0, 2), "/", SCRAPER)),
     );
-    const { page } = await openDashboard(test, cluster, PHONE, "usage");
     const allowed = statuses.flat().filter((status) => status === 200).length;
+
+    // The page waits a minute before it loads the usage again.
+    await test.expect
+      .poll(async () => (await callApi(cluster, "GET", "/v1/usage?rule=api")).body, { timeout: 60_000 })
+      .toMatchObject({ usage: [{ allowed, rejected: 8 - allowed }] });
+    const { page } = await openDashboard(test, cluster, PHONE, "usage");
     await waitForText(page.locator("#usage tbody tr"), `ip=${SCRAPER}100 %${allowed}${8 - allowed}`);
     expect([await findAxeViolations(page), await findInaccessibleControls(page)]).toEqual([[], []]);
     const [download] = await Promise.all([
