@@ -14,18 +14,7 @@ import {
   RULE,
 } from "./examples.ts";
 import type { JsonSchema, Schemas } from "./json-schema.ts";
-import {
-  adjustment,
-  anchor,
-  by,
-  INACTIVE_DEFINITION,
-  key,
-  person,
-  QUERIES,
-  type REQUEST_SCHEMAS,
-  rule,
-  who,
-} from "./requests.ts";
+import { adjustment, anchor, by, key, person, QUERIES, type REQUEST_SCHEMAS, rule, who } from "./requests.ts";
 import type { RESPONSE_SCHEMAS } from "./responses.ts";
 
 export interface Content<Name extends string = string> {
@@ -203,8 +192,7 @@ const ADJUSTMENTS: Descriptions = {
         ...adjustment,
         by,
         amount: "The extra quota, at least 1. With `carryOver`, a negative amount takes credits back.",
-        carryOver:
-          "If true, the amount is added to the client's credits. Otherwise it expires when the client's quota next resets.",
+        carryOver: "If true, the amount is added to the client's credits.",
         expiresAt:
           "With `carryOver`: when the credits expire, as Unix time in milliseconds or an ISO date. By default, they never expire.",
       },
@@ -224,7 +212,7 @@ const ADJUSTMENTS: Descriptions = {
   refund: {
     summary: "Refund a cost",
     description:
-      "Subtracts `cost` from the client's counter, but not below 0. The usage report does not change.",
+      "Subtracts `cost` from the client's counter, but not below 0. The usage report shows it as `refunded`.",
     body: {
       ...json("RefundRequest", { ...CUSTOMER, cost: 5, idempotencyKey: "job-52" }),
       fields: {
@@ -268,7 +256,7 @@ const CLIENTS: Descriptions = {
   listClaims: {
     summary: "List busy and rejected clients",
     description:
-      "Lists the clients that are over their limit, banned or claimed. A client is claimed when all data centers have been told to report its requests, which usually happens once it has used three quarters of its limit, or one quarter if the rule sets `threshold`. It also lists up to 256 clients per region that were rejected in the last minute, or in the last five minutes if they still have to wait.",
+      "Lists the clients that are over their limit, banned or claimed. It also lists up to 256 clients per region that were rejected in the last minute, or in the last five minutes if they still have to wait.",
     query: QUERIES.claims,
     result: [
       json("ClaimsResult", {
@@ -309,15 +297,14 @@ const CLIENTS: Descriptions = {
         by,
         who,
         anchor:
-          "A new anchor, which is the date from which the client's billing periods are counted. Pass an ISO date or Unix time in milliseconds. The new date applies immediately. If you omit it, the billing periods do not change.",
+          "A new anchor for the client's billing periods, as an ISO date or Unix time in milliseconds. It applies immediately.",
       },
     },
     result: showAccount({ count: 0 }, true),
   },
   override: {
     summary: "Give a client its own limit",
-    description:
-      "Sets an override, which replaces the rule's limit for this client. To remove the override, pass `null` as `limit`.",
+    description: "Sets or removes an override, which replaces the rule's limit for this client.",
     body: {
       schema: "OverrideBody",
       examples: { set: { ...CLIENT, limit: 100, seconds: 3_600 }, remove: { ...CLIENT, limit: null } },
@@ -394,8 +381,7 @@ const LISTS: Descriptions = {
   },
   listOverrides: {
     summary: "List overrides",
-    description:
-      "Returns one page of the current overrides. An override is a limit for one client, which replaces the limit of the rule.",
+    description: "Returns one page of the current overrides.",
     query: QUERIES.list,
     result: [json("OverridePage", { overrides: [{ ...ENTRY, limit: 100 }], cursor: null })],
   },
@@ -446,7 +432,8 @@ const LISTS: Descriptions = {
   },
   prune: {
     summary: "Delete inactive bans and overrides",
-    description: `Deletes up to 50 inactive bans and 50 inactive overrides. ${INACTIVE_DEFINITION}`,
+    description:
+      "Deletes up to 50 inactive bans and 50 inactive overrides, as `GET /v1/blocks` defines them.",
     body: {
       ...json("PruneRequest", { rule: "login" }),
       fields: {

@@ -20,7 +20,7 @@ This page lists the routes of the [HTTP API](http-api.md), the fields of their r
 The [OpenAPI document](../../schema/openapi.json) describes all other fields of the responses. See also [keys](http-api.md#keys) and
 [errors](http-api.md#errors).
 
-A field with \`?\` is optional. Times are Unix time in milliseconds, unless stated otherwise. In the sample responses, an **account** is
+A field with \`?\` is optional, and a field that several routes share links to its description. Times are Unix time in milliseconds, unless stated otherwise. In the sample responses, an **account** is
 Onecount's record of one client: its counter, its ban and its own limit. You can ignore its debugging fields \`claimed\`, \`claimedBy\`,
 \`sources\`, \`window\` and \`epoch\`.
 
@@ -136,14 +136,14 @@ const getBody = ({ requestBody }: ListedOperation): JsonSchema | undefined =>
 /** Formats the sections in the order of the page. A field that an earlier section has described becomes a link to it. */
 class SectionWriter {
   readonly #schemas: Schemas;
-  /** A link to the section that describes each field. */
+  /** The address of the section that describes each field. */
   readonly #describedIn = new Map<string, string>();
 
   constructor(schemas: Schemas) {
     this.#schemas = schemas;
     for (const field of listFields(schemas.Decision as JsonSchema)) {
       if (RESULT_FIELDS.includes(field.name)) {
-        this.#describedIn.set(identify(field), "[the limiter's result](typescript-api.md#the-result)");
+        this.#describedIn.set(identify(field), "typescript-api.md#the-result");
       }
     }
   }
@@ -184,26 +184,22 @@ class SectionWriter {
     fields: readonly Field[],
     linkTerms: (text: string) => string,
   ): readonly string[] {
-    const link = formatLink(heading);
     const rows: string[][] = [];
     const repeated = new Map<string, string[]>();
     for (const field of fields) {
       const earlier = this.#describedIn.get(identify(field));
       if (earlier === undefined) {
-        this.#describedIn.set(identify(field), link);
+        this.#describedIn.set(identify(field), `#${slugify(heading)}`);
         rows.push([formatName(field), field.type, linkTerms(field.description)]);
       } else {
         repeated.getOrInsert(earlier, []).push(formatName(field));
       }
     }
 
-    const references = Array.from(
-      repeated,
-      ([earlier, names]) => `${names.join(", ")} as ${earlier === link ? "above" : `in ${earlier}`}`,
-    );
+    const references = Array.from(repeated, ([earlier, names]) => `[${names.join(", ")}](${earlier})`);
     return [
       ...(references.length > 0
-        ? [`${kind}s: ${references.join("; ")}${rows.length > 0 ? ", and these:" : "."}`]
+        ? [`${kind}s: ${references.join(", ")}${rows.length > 0 ? ", and these:" : "."}`]
         : []),
       ...(rows.length > 0 ? [formatTable([kind, "Type", "Description"], rows)] : []),
     ];
