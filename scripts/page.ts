@@ -92,6 +92,23 @@ export const createPageFilesPlugin = (folder: string): Plugin => ({
   },
 });
 
+const round = (value: number): number => Number(value.toFixed(MAP_DIGITS));
+
+/**
+ * Writes each point of a path's polygons as its distance from the previous point. The shape stays the same, and the
+ * path takes half as much space.
+ */
+export function toRelativePath(path: string): string {
+  return path.replace(/M([^Z]+)Z/g, (_, polygon: string) => {
+    const points = polygon.split("L").map((point) => point.split(",").map(Number) as [number, number]);
+    const steps = points.map(([x, y], index) => {
+      const [previousX, previousY] = points[index - 1] ?? [0, 0];
+      return `${round(x - previousX)} ${round(y - previousY)}`;
+    });
+    return `M${steps[0]}l${steps.slice(1).join(" ")}z`;
+  });
+}
+
 function buildWorldModule(): string {
   const file = createRequire(import.meta.url).resolve("world-atlas/land-110m.json");
   const topology = JSON.parse(readFileSync(file, "utf8")) as Topology<{ land: GeometryCollection }>;
@@ -105,8 +122,7 @@ function buildWorldModule(): string {
     [0, 0],
     [MAP_WIDTH, height],
   ]);
-  const path = geoPath(projection).digits(MAP_DIGITS)(land);
-  const round = (value: number): number => Number(value.toFixed(MAP_DIGITS));
+  const path = toRelativePath(geoPath(projection).digits(MAP_DIGITS)(land) ?? "");
   const codes = [...CITIES.keys(), ...Object.keys(CITY_ALIASES)];
   const places = codes.flatMap((code) => {
     const city = findCity(code);

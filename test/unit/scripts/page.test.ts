@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { beforeAll, expect, it } from "vitest";
-import { buildPage } from "../../../scripts/page.ts";
+import { buildPage, toRelativePath } from "../../../scripts/page.ts";
 import { findCity } from "../../../shared/places/cities.ts";
 import { createTempFolder } from "../temp-project.ts";
 
@@ -34,4 +34,10 @@ it("the dashboard includes the locations of the cluster's cities, by airport cod
   for (const code of ["LHR", "CHI", "TYO", "SYD"]) {
     expect(script).toContain(`${code}:["${findCity(code)?.name}",`);
   }
+});
+
+it("the map's polygons keep their points in a relative path", () => {
+  expect(toRelativePath("M339,416.9L342.7,418.8L340,418.8ZM0,0.1L0.3,0L1,2Z")).toBe(
+    "M339 416.9l3.7 1.9 -2.7 0zM0 0.1l0.3 -0.1 0.7 2z",
+  );
 });
