@@ -1,6 +1,6 @@
 /**
  * Keeps a hub's record of the rule ids and secrets that isolates run. While a rule has one group, the record never changes,
- * so it costs no writes and no calls. Once it has several, the hubs tell each other until when each is in use.
+ * so it is written and sent at most once. Once it has several, the hubs tell each other until when each is in use.
  */
 import { IDEMPOTENCY_TTL } from "../protocol/commands.ts";
 import { hasGroup, type ListedGroup, RETAINED_WINDOWS, type RuleUse } from "../protocol/groups.ts";
@@ -94,18 +94,18 @@ export const isWorthStoring = (uses: readonly RuleUse[], groups: readonly Listed
 
 export const isTracked = ({ since }: RuleUse): boolean => since !== undefined;
 
-/**
- * The other hubs have to learn of each deployment that has a rival. They need to know how long it stays in use only if
- * entries could be retired.
- */
+/** The next version may first run in another region, whose hub then has to know where unlisted accounts are. */
+export const isShared = (use: RuleUse): boolean => isTracked(use) || use.unlistedMs > 0;
+
+/** The other hubs have to learn of each shared use. They need to know how long it lasts only if entries could be retired. */
 export function isWorthSending(
   before: readonly RuleUse[],
   after: readonly RuleUse[],
   groups: readonly ListedGroup[],
 ): boolean {
-  const tracked = after.filter(isTracked);
-  const known = new Map(before.filter(isTracked).map((use) => [getName(use), use.usedUntil]));
+  const shared = after.filter(isShared);
+  const known = new Map(before.filter(isShared).map((use) => [getName(use), use.usedUntil]));
   const isNews = (use: RuleUse): boolean =>
     !known.has(getName(use)) || (groups.length > 0 && known.get(getName(use)) !== use.usedUntil);
-  return tracked.some(isNews) && (groups.length > 0 || tracked.some(({ rule }) => rule !== ""));
+  return shared.some(isNews) && (groups.length > 0 || shared.some(({ rule }) => rule !== ""));
 }

@@ -25,7 +25,7 @@ it.each(["limit", "acquire"] as const)("%s with a location uses the nearest hub"
   const isolate = site.startIsolate({ ...location, latitude: -33.9, longitude: 151.2 });
   await isolate.service[method]({ rule: "api", key: "ann", location });
   await site.advance(SECOND);
-  const names = site.objects().map(({ name }) => name);
+  const names = site.network.calls({ from: isolate, to: "hub" }).map(({ to }) => to.name);
   expect([names.includes("oc"), names.includes("enam")]).toEqual([true, false]);
 });
 
