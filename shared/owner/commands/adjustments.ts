@@ -214,11 +214,13 @@ export function applyRefund(
     now,
   );
   refundCredits(account, { at, cost }, lowerLog, now, overage);
+  const rest = countUsage(account, [], now);
+  account.carried &&= { ...account.carried, amount: Math.min(account.carried.amount, rest) };
 
   // The counter cannot say how much usage there was once that has expired, or has been reset.
   const mayHaveExpired = chargedAt !== undefined && (!isCurrent || refillsEvenly);
   const refunded = Math.max(
-    count - countUsage(account, [], now),
+    count - rest,
     overage - notePrepaid(account, now),
     refundable ?? (mayHaveExpired ? cost : 0),
   );

@@ -63,6 +63,8 @@ export interface CommandTraits<Action = CommandAction> {
   readonly awaitsDelivery: boolean;
   /** The reply says when the change applies everywhere, and names the client's linked counters. */
   readonly liftsBan: boolean;
+  /** It sends the quota warnings that are due. A move leaves them to the call that has caused it, which may add quota. */
+  readonly warns: boolean;
   /** Returns the fields that the reply has beside its result. */
   readonly describe: ((account: Account | undefined, now: EpochMs) => ReplyFields) | null;
 }
@@ -122,6 +124,7 @@ const CHANGE = {
   lists: "none",
   awaitsDelivery: true,
   liftsBan: false,
+  warns: true,
   describe: null,
 } as const;
 
@@ -165,6 +168,7 @@ const MOVE = {
   account: "ignores",
   lists: "changes",
   awaitsDelivery: false,
+  warns: false,
 } as const;
 
 const COMMANDS: { readonly [Name in keyof Actions]: CommandTraits<Actions[Name]> } = {
@@ -231,7 +235,11 @@ const COMMANDS: { readonly [Name in keyof Actions]: CommandTraits<Actions[Name]>
     describe: describeTransfer,
   },
 
-  gather: { ...READ, handle: (account, _, __, now) => replyUnchanged(inspectAccount(account, now)) },
+  gather: {
+    ...READ,
+    warns: false,
+    handle: (account, _, __, now) => replyUnchanged(inspectAccount(account, now)),
+  },
   depart: { ...MOVE, handle: moves.handleDepart },
   arrive: { ...MOVE, handle: moves.handleArrive, withoutAccount: "creates" },
   "confirm-move": { ...MOVE, handle: moves.handleConfirmMove },

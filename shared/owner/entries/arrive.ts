@@ -156,7 +156,10 @@ function chooseCounter(account: Account, arriving: Account, isReturn: boolean, n
   if (mayOverlap || resetOrder < 0) {
     return { isTaken: (resetOrder || arrivingCount - ownCount) >= 0, added: 0 };
   }
-  return { isTaken: true, added: ownCount };
+  // An empty counter, as after an erasure, would only replace the billing day and the warnings of an account in use.
+  const isEmpty = arrivingCount === 0 && arriving.autoBan === undefined;
+  const isTaken = !isEmpty || (ownCount === 0 && account.claimedBy === "");
+  return { isTaken, added: isTaken ? ownCount : 0 };
 }
 
 /** Takes the plan and the limit of the client's latest request, for the commands that do not state them. */
@@ -211,6 +214,11 @@ function shiftUsage(account: Account, arriving: Account, sourceEnd: EpochMs, now
   const { policy } = account;
   const amount = countUsage(arriving, [], now) - getDebt(arriving, now);
   const installments = arriving.slots.filter(({ at }) => at >= sourceEnd).map(({ cost }) => cost);
+
+  const { queue } = account.leases;
+  const isCounted = (at: EpochMs): boolean =>
+    at >= account.forgivenUntil && getPeriodEnd(arriving.policy, at) === sourceEnd;
+  queue.expired = queue.expired.map((slot) => (isCounted(slot.at) ? { ...slot, at: now } : slot));
 
   account.slots = [];
   let at = now;

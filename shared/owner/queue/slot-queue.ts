@@ -355,7 +355,7 @@ export const getChargeTime = ({ countsFromGrant, heldAt }: QueueSlot, endsAt: Ep
   countsFromGrant ? heldAt : endsAt;
 
 /** Returns the deadline for settling a reservation, or NEVER for a waiting slot. */
-const getReservationExpiry = ({ heldAt, holdMs }: QueueSlot): EpochMs =>
+export const getReservationExpiry = ({ heldAt, holdMs }: QueueSlot): EpochMs =>
   heldAt === NEVER ? NEVER : after(heldAt, holdMs);
 
 /**

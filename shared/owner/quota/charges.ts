@@ -11,7 +11,12 @@ import { getDebt, noteLateUsage } from "../credits/credits.ts";
 import { getEarlierShares } from "../credits/holds.ts";
 import { settleHolds } from "../credits/reservations.ts";
 import { rememberExpiredSlots } from "../queue/expired-slots.ts";
-import type { EndedSlot, ExpiredSlot } from "../queue/slot-queue.ts";
+import {
+  type EndedSlot,
+  type ExpiredSlot,
+  getChargeTime,
+  getReservationExpiry,
+} from "../queue/slot-queue.ts";
 import { getAlgorithm, splitIntoInstallments } from "./algorithms.ts";
 import { advanceWindow, backdateWindow } from "./first-request-window.ts";
 import { expireTemporaryLimits, getOwnLimit, getPeriodEnd, getQuota } from "./quota.ts";
@@ -113,6 +118,7 @@ export function advanceAccount(account: Account, now: EpochMs): void {
  * slots are freed.
  */
 export function expireOverdue(account: Account, now: EpochMs): void {
+  chargeOverduePurchases(account, now);
   // Requests do not renew their concurrency slots, so silence says nothing about those.
   if (account.policy.atOnce !== true) {
     account.leases.closeSilentReservations(now);
@@ -123,18 +129,32 @@ export function expireOverdue(account: Account, now: EpochMs): void {
   if (account.policy.atOnce === true) {
     return;
   }
-  rememberExpiredSlots(account, overdue.length > 0 ? chargeExpired(account, overdue, now) : [], now);
+  rememberExpiredSlots(account, chargeSlots(account, overdue, now), now);
 }
 
-/** An unsettled reservation is charged, but is not recorded as usage. */
-function chargeExpired(account: Account, overdue: readonly EndedSlot[], now: EpochMs): ExpiredSlot[] {
-  let charges: readonly ExpiredSlot[] = [];
-  let rest = omitFromInvoice(account, now, () => {
-    charges = chargeSlots(account, overdue, now);
-  });
-  return charges.map((charge) => {
-    const prepaid = Math.min(charge.cost, rest);
-    rest -= prepaid;
-    return prepaid > 0 ? { ...charge, prepaid } : charge;
-  });
+/**
+ * Charges each overdue reservation of a client with purchases as of its expiry. Otherwise a top-up would pay for it just
+ * because the limit has changed before the owner noticed. It is not recorded as usage.
+ */
+export function chargeOverduePurchases(account: Account, now: EpochMs): void {
+  if ((account.topUp ?? account.credits) === undefined) {
+    return;
+  }
+
+  const { queue } = account.leases;
+  const overdue = queue.all.filter((slot) => slot.isNotified && getReservationExpiry(slot) <= now);
+  for (const slot of overdue.sort((a, b) => getReservationExpiry(a) - getReservationExpiry(b))) {
+    const at = getReservationExpiry(slot);
+    expireTemporaryLimits(account, at);
+    let charges: readonly ExpiredSlot[] = [];
+    const prepaid = omitFromInvoice(account, at, () => {
+      queue.remove(slot.ticket);
+      charges = chargeSlots(account, [{ slot, at: getChargeTime(slot, at), cost: slot.cost }], at);
+    });
+    rememberExpiredSlots(
+      account,
+      charges.map((charge) => (prepaid > 0 ? { ...charge, prepaid } : charge)),
+      at,
+    );
+  }
 }

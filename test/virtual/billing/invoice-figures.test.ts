@@ -261,3 +261,30 @@ describe("a report without an anchor", () => {
     });
   });
 });
+
+describe("reservations that expire while the customer is idle", () => {
+  it("are each prepaid as far as they have held credits", async () => {
+    const { site, limiter, getInvoice } = await start();
+    await limiter.topUp("api", "ann", 500, CREDITS);
+    const { receipt } = await limiter.reserve("api", "ann", { cost: 1_000, hold: "1m" });
+    await limiter.reserve("api", "ann", { cost: 300, hold: "1m" });
+    await site.advance(HOUR);
+
+    await limiter.settle(receipt as string, 1_000);
+    expect(await getInvoice()).toEqual(toInvoice(1_000, 0, 0, 0, 1_000));
+  });
+
+  it.each(["override", "plan"])("spend no top-up because their %s ends later", async (source) => {
+    const { site, limiter } = await start();
+    const plan = source === "plan" ? "pro" : undefined;
+    if (plan === undefined) {
+      await limiter.override("api", "ann", 10_000, 600);
+    }
+    await limiter.limit("api", "ann", { cost: 2_000, plan });
+    await limiter.topUp("api", "ann", 200, { plan });
+    await limiter.reserve("api", "ann", { cost: 150, hold: "1m", plan });
+    await site.advance(HOUR);
+
+    expect(await limiter.limit("api", "ann")).toMatchObject({ success: true, remaining: 199 });
+  });
+});

@@ -1,7 +1,7 @@
 /** What a paying customer has before an edit or a new secret, it has afterwards. */
 import { describe, expect, it } from "vitest";
 import type { QuotaWarning } from "../../../presets/library.ts";
-import { DAY, deploy, HOUR, MINUTE, type Rules, SECOND } from "../support/deployment.ts";
+import { DAY, type Deployment, deploy, HOUR, MINUTE, type Rules, SECOND } from "../support/deployment.ts";
 import { ADMIN_TOKEN, createFrontEnds } from "../support/front-ends.ts";
 
 const [FIRST, SECOND_SECRET] = ["first-0123456789abcdef0123456789", "second-0123456789abcdef0123456789"];
@@ -247,4 +247,84 @@ describe("the calls to owners", () => {
     );
     expect(results.filter(({ status }) => status === "rejected")).toEqual([]);
   });
+});
+
+describe("a region that has never run the earlier version", () => {
+  const api = { match: { path: "/**" }, limit: 1, window: "month" } as const;
+  const getStatus = async (site: Deployment, pop: string, ip = "203.0.113.7") =>
+    (await site.startIsolate(pop).fetch("/", { ip })).status;
+
+  it.each([
+    ["a first KEY_SECRET", undefined, {}],
+    ["an edit of owners", FIRST, { owners: 64 }],
+  ] as const)("knows a customer's count at the first request after %s", async (_, KEY_SECRET, edit) => {
+    const site = await deploy({ rules: { api }, env: { KEY_SECRET } });
+    await getStatus(site, "LHR");
+    await site.advance(MINUTE);
+    await site.redeploy({ rules: { api: { ...api, ...edit } }, env: { KEY_SECRET: FIRST } });
+
+    expect([await getStatus(site, "ORD"), await getStatus(site, "ORD", "203.0.113.8")]).toEqual([429, 200]);
+  });
+
+  it("and has missed its report learns of it once any region runs the edit", async () => {
+    const site = await deploy({ rules: { api } });
+    const heal = site.network.fail({ from: "hub", to: "hub" });
+    await getStatus(site, "LHR");
+    await site.advance(MINUTE);
+    heal();
+    await site.redeploy({ rules: { api: { ...api, owners: 64 } } });
+    await getStatus(site, "ORD", "203.0.113.8");
+    await site.advance(MINUTE);
+
+    expect(await getStatus(site, "NRT")).toBe(429);
+  });
+});
+
+describe("after an edit of time_zone", () => {
+  it("a late settlement returns the unused quota", async () => {
+    const { code, change } = await start(monthly);
+    const { receipt } = await code("reserve", "api", "ann", { cost: 800, hold: "30s" });
+    await change({ time_zone: "America/Chicago" });
+    await code("limit", "api", "ann", { cost: 100 });
+    await code("settle", receipt, 10);
+    expect(await code("peek", "api", "ann")).toMatchObject({ used: 110 });
+  });
+
+  it("refunded usage does not return when the new zone's month begins", async () => {
+    const { site, code, change } = await start(monthly);
+    await code("limit", "api", "ann", { cost: 800 });
+    await change({ time_zone: "Asia/Tokyo" });
+    await code("refund", "api", "ann", { cost: 700 });
+
+    await site.advanceTo("2027-01-31T20:00Z");
+    expect(await code("peek", "api", "ann")).toMatchObject({ used: 100 });
+  });
+});
+
+it("a move sends no warning that the purchase which causes it makes obsolete", async () => {
+  const { site, code, change, warnings } = await start({ ...monthly, warn_at: 0.8 });
+  await code("reserve", "api", "ann", { cost: 850, hold: "30s" });
+  await change({}, ROTATED);
+  await code("topUp", "api", "ann", 5_000, { carryOver: true });
+  await site.advance(HOUR);
+  expect(warnings).toEqual([]);
+});
+
+it("an account that was erased before it moved does not replace the new billing day or warnings", async () => {
+  const { site, code, change, warnings } = await start({ ...monthly, warn_at: 0.8 });
+  const anchor = "2026-11-12";
+  await code("charge", "api", "ann", 10, { anchor });
+  await change({}, ROTATED);
+  const { limiter } = site.startIsolate();
+  await limiter.limit("api", "ann", { anchor });
+  await limiter.forget("api", "ann");
+  const { reset } = await limiter.limit("api", "ann", { cost: 850, anchor });
+  await site.advance(MINUTE);
+
+  expect(await limiter.charge("api", "ann", 1, { anchor })).toMatchObject({
+    used: 851,
+    reset: expect.closeTo(reset, -4),
+  });
+  await site.advance(HOUR);
+  expect(warnings).toHaveLength(1);
 });

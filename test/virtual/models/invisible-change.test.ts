@@ -2,7 +2,7 @@
  * Runs one customer's random program twice: with a change at a random step, and with a deployment that changes nothing.
  * Every result, every warning and the usage must be equal. `SEED=7` replays one case, and `SEED=1000 SEEDS=500` runs 500.
  */
-import { it } from "vitest";
+import { describe, it } from "vitest";
 import { seededRandom } from "../../../simulation/tools/random.ts";
 import { cases } from "../../length.ts";
 import { type Comparison, check } from "./account/check.ts";
@@ -25,11 +25,22 @@ function isComparable(
   return !(isRejection && field === "used" && (wanted.used === undefined || seen.used === undefined));
 }
 
+/** Both changes of a seed have the same control. */
+let lastControl: { readonly name: string; readonly observations: Observation[] } | undefined;
+
+async function runControl(program: Program): Promise<Observation[]> {
+  const name = JSON.stringify(program);
+  if (lastControl?.name !== name) {
+    lastControl = { name, observations: await runProgram(program) };
+  }
+  return lastControl.observations;
+}
+
 async function compareWithControl(program: Program): Promise<Comparison> {
   const steps = program.steps.map((step) =>
     step.kind === "deploy" ? { ...step, ...program.version } : step,
   );
-  const [actual, control] = [await runProgram(program), await runProgram({ ...program, steps })];
+  const [actual, control] = [await runProgram(program), await runControl({ ...program, steps })];
 
   const expected = control.map((wanted, index) => {
     // A field that only the changed run has is a difference too.
@@ -49,10 +60,10 @@ function checkChange(seed: number, change: (version: Version) => Version): Promi
   return check(drawProgram(random, options), compareWithControl);
 }
 
-it.each(listSeeds(cases(30)))("a new secret is invisible (SEED=%i)", (seed) =>
-  checkChange(seed, ({ shape, secret }) => ({ shape, secret: secret + 1 })),
-);
+describe.each(listSeeds(cases(30)))("SEED=%i", (seed) => {
+  it("a new secret is invisible", () =>
+    checkChange(seed, ({ shape, secret }) => ({ shape, secret: secret + 1 })));
 
-it.each(listSeeds(cases(30)))("an edit of owners is invisible (SEED=%i)", (seed) =>
-  checkChange(seed, ({ shape, secret }) => ({ shape: { ...shape, owners: 64 }, secret })),
-);
+  it("an edit of owners is invisible", () =>
+    checkChange(seed, ({ shape, secret }) => ({ shape: { ...shape, owners: 64 }, secret })));
+});

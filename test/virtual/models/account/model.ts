@@ -20,6 +20,7 @@ interface Period extends Span {
   end: number;
   /** True if an edit has moved its end. */
   isCut?: true;
+  isSliding?: boolean;
   /** The counter. */
   count: number;
   /** The part of the counter that credits have not paid for. */
@@ -47,6 +48,8 @@ interface Reservation {
   isExpired: boolean;
   /** What purchases have paid for it when it expired. */
   prepaid: number;
+  /** True if refunds have emptied the counter since it expired. */
+  isRefunded?: true;
 }
 
 /** Plain data, so that a step can be tried on a copy. */
@@ -149,11 +152,6 @@ export class Model {
   /** Changes the account, and returns the fields that the step's result must have. */
   apply(step: Step): Expectation {
     const account = this.#account;
-    // An owner notices an expired reservation with the next call, and lets that call's plan pay for it.
-    const expiresNow = this.#open.some(({ until }) => until <= step.at);
-    const keepsPlan =
-      step.kind === "peek" || [undefined, account.planLimit].includes(readLimit(step as Terms));
-    assume(!expiresNow || keepsPlan || (!this.#hasCredits && this.#period.topUp === 0));
     this.#advance(step.at);
     if (step.kind === "deploy") {
       this.#deploy({ shape: step.shape, secret: step.secret });
@@ -514,6 +512,7 @@ export class Model {
     Object.assign(period, {
       end: now,
       isCut: true,
+      isSliding: isSliding(version),
       quota: period.quota - unspent,
       overage: 0,
       clearedOverage,
@@ -666,9 +665,10 @@ export class Model {
     if (reservation.isExpired) {
       assume(account.now < reservation.until + 20 * HOUR && account.debt === 0 && this.#isSure);
       assume(!isSliding(account.version) && period.count >= unused);
+      assume(!reservation.isRefunded || period.paid.length === 0);
       assume(period.overage === 0 && (period === this.#period || period.topUp === 0));
       const { prepaid } = account.invoice;
-      this.#lower(period, unused);
+      this.#lower(period, reservation.isRefunded ? 0 : unused);
       const returned = prepaid - account.invoice.prepaid;
       account.invoice.prepaid += Math.min(reservation.prepaid, cost + returned);
     } else {
@@ -764,8 +764,18 @@ export class Model {
     if (period === current) {
       const cancelled = Math.min(cost, account.debt);
       account.debt -= cancelled;
-      return cancelled + this.#lower(current, cost - cancelled, true);
+      const undone = cancelled + this.#lower(current, cost - cancelled, true);
+      for (const reservation of account.reservations) {
+        if (reservation.isExpired && reservation.period === current && current.count === 0) {
+          reservation.isRefunded = true;
+        }
+      }
+      return undone;
     }
+    // So can the window that followed the edit, and a sliding window has no periods that could say what a charge was.
+    const next = period?.isCut && periods[periods.indexOf(period) + 1];
+    assume(!next || next === current || !hasPayments(next));
+    assume(!period?.isSliding || !hasPayments(period));
     assume(at < start || (current.count === 0 && !hasPayments(current)));
     return period === undefined ? 0 : this.#lower(period, cost, true);
   }
