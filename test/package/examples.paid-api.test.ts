@@ -95,8 +95,8 @@ const callApi = (key: string, route: string, body: object) =>
 const createSlugs = async (key: string, count: number): Promise<number> =>
   (await callApi(key, "slugs", { titles: Array(count).fill("a") })).status;
 
-const chargeJob = async (account: string, job: string, credits: number): Promise<unknown> =>
-  JSON.parse((await send("PUT", `/admin/accounts/${account}/jobs/${job}`, { credits })).text);
+const chargeJob = async (account: string, job: string, credits: number, run = 1): Promise<unknown> =>
+  JSON.parse((await send("PUT", `/admin/accounts/${account}/jobs/${job}/runs/${run}`, { credits })).text);
 
 it("warns with the account's id at 80 %, and when a request no longer fits", async () => {
   const { key } = await signUp("gil");
@@ -114,6 +114,16 @@ it("counts a finished job once, and shows the whole usage after a downgrade", as
   await send("PUT", "/admin/accounts/hal", { plan: "free" });
   expect(await readPage(key)).toContain("0 of 1,000 credits left on the free plan, and have used 3,400.");
   expect(await chargeJob("hal", "2", 100)).toEqual({ used: 3_500 });
+});
+
+it("charges the retry of a refunded job", async () => {
+  await signUp("ray");
+  await chargeJob("ray", "1", 300);
+  await send("PUT", "/admin/accounts/ray/refunds/1", { credits: 300, chargedAt: new Date().toISOString() });
+  expect([await chargeJob("ray", "1", 300), await chargeJob("ray", "1", 300, 2)]).toEqual([
+    { used: 0 },
+    { used: 300 },
+  ]);
 });
 
 it("bills the overage of a job, but not what credits have paid for or a refund has cancelled", async () => {
@@ -238,8 +248,8 @@ it("charges nothing for invalid requests, and responds to bad input with a clien
     [400, "POST", "/v1/summaries", { text: 5 }, customer],
     [401, "POST", "/v1/slugs", { titles: ["a"] }, {}],
     [401, "DELETE", "/admin/accounts/cho", undefined, customer],
-    [400, "PUT", "/admin/accounts/cho/jobs/1", {}],
-    [400, "PUT", "/admin/accounts/cho/jobs/1", { credits: -5 }],
+    [400, "PUT", "/admin/accounts/cho/jobs/1/runs/1", {}],
+    [400, "PUT", "/admin/accounts/cho/jobs/1/runs/1", { credits: -5 }],
     [404, "DELETE", "/admin/accounts/nobody"],
     [401, "GET", "/account", undefined, {}],
     [401, "GET", "/admin/accounts/cho/invoice", undefined, customer],

@@ -72,14 +72,17 @@ admin.post("/accounts/:id/import", async (c) => {
   return c.json({ remaining });
 });
 
-/** Charges for work that is already done, such as a batch job, even if it exceeds the quota. A repeated call counts once. */
-admin.put("/accounts/:id/jobs/:jobId", async (c) => {
+/**
+ * Charges for one run of a batch job, even if it exceeds the quota. A repeated call counts once, also after a refund, so the
+ * retry of a job needs a new `runId`.
+ */
+admin.put("/accounts/:id/jobs/:jobId/runs/:runId", async (c) => {
   const { credits } = await readBody<{ credits: number }>(c);
   const { id, plan, anchor } = c.get("account");
   const { used } = await limiter.charge("credits", id, credits, {
     plan,
     anchor,
-    idempotencyKey: c.req.param("jobId"),
+    idempotencyKey: JSON.stringify([c.req.param("jobId"), c.req.param("runId")]),
   });
   return c.json({ used });
 });
