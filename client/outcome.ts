@@ -69,6 +69,8 @@ export interface Admitted extends DecisionFields {
 /** A successful `acquire`. The cost is reserved until the receipt is settled or the reservation expires. */
 export interface Turn extends Admitted {
   readonly receipt: string;
+  /** Only with `idempotencyKey`: true if an earlier call has made this reservation. */
+  readonly duplicate?: boolean;
 }
 
 export interface Denied extends DecisionFields {

@@ -30,6 +30,8 @@ export interface TurnRequest extends Omit<LimitRequest, "drain"> {
   readonly waitMs?: number | undefined;
   /** The ticket of an earlier denied outcome. Pass it to keep the same position in the queue. */
   readonly ticket?: string | undefined;
+  /** Identifies the job. A repeated call reserves nothing more, and gets the first receipt. A settlement of 0 frees the key. */
+  readonly idempotencyKey?: string | undefined;
 }
 
 /** The input of `peek`. */
@@ -43,7 +45,7 @@ export interface LimitTogether {
 }
 
 /** The input of `acquire` for several rules, each named once. Either all rules hold their cost, or none does. */
-export interface TurnTogether extends Pick<TurnRequest, "waitMs" | "holdMs"> {
+export interface TurnTogether extends Pick<TurnRequest, "waitMs" | "holdMs" | "idempotencyKey"> {
   readonly all: readonly Omit<LimitRequest, "holdMs" | "drain">[];
 }
 

@@ -90,9 +90,10 @@ export function parseAcquired(body: unknown): Turn | Denied | Failed {
     return outcome;
   }
   const { receipt } = outcome;
+  const { duplicate } = Object(body).decision;
   return receipt === undefined
     ? createFailure("server", "the response has no receipt")
-    : { ...outcome, receipt };
+    : { ...outcome, receipt, ...(typeof duplicate === "boolean" && { duplicate }) };
 }
 
 export function parseSettled(body: unknown): Settled {

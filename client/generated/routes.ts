@@ -46,7 +46,7 @@ export const PATHS = {
 export interface BodyFields {
   limit: "rule" | "key" | "cost" | "plan" | "anchor" | "holdMs" | "drain" | "all" | "requests";
   peek: "rule" | "key" | "cost" | "plan" | "anchor" | "all" | "requests";
-  acquire: "rule" | "key" | "cost" | "plan" | "anchor" | "holdMs" | "waitMs" | "ticket" | "all";
+  acquire: "rule" | "key" | "cost" | "plan" | "anchor" | "holdMs" | "waitMs" | "ticket" | "idempotencyKey" | "all";
   settle: "receipt" | "cost" | "costs";
   record: "rule" | "key" | "amount" | "anchor";
   inspect: "rule" | "key" | "by" | "who";

@@ -1,6 +1,6 @@
 /**
- * Remembers the idempotency keys of charges, and those of refunds for which the row has no space. A client can have millions, so they are not in the account's row, which every
- * request rewrites. They are written in the same turn as that row, so a charge and its key become durable together.
+ * Remembers the idempotency keys of charges and reservations (`reservation-keys.ts`), and those of refunds for which the row has no space.
+ * A client can have millions, so they are not in the account's row, which every request rewrites. They are written in the same turn as that row, so a charge and its key become durable together.
  *
  *     charges:<week>:<account>:<first digits of the key's hash>  ──▶  { the key's hash: the amount, … }
  *
@@ -15,7 +15,10 @@ import {
   type Command,
   type CommandAction,
   type CommandRefusal,
+  type CommandResult,
   IDEMPOTENCY_TTL,
+  KEY_ROW_DIGITS,
+  type KeyValue,
 } from "../../shared/protocol/commands.ts";
 import { after, type DurationMs, durationMs, type EpochMs, epochMs } from "../../shared/time.ts";
 import type { Kv } from "../kv.ts";
@@ -29,17 +32,13 @@ const KEPT_WEEKS = 1 + Math.ceil(IDEMPOTENCY_TTL / WEEK_MS);
 /** No key is kept for longer. */
 export const CHARGE_KEY_TTL_MAX: DurationMs = durationMs(KEPT_WEEKS * WEEK_MS);
 
-/**
- * Three digits spread a client's keys over 4,096 rows a week. The documented capacity of a million keys puts 244 into the
- * average row, so no row is full by then.
- */
-const ROW_DIGITS = 3;
+/** The documented capacity of a million keys a week puts 244 into the average row, so no row is full by then. */
 const ROW_KEYS_MAX = 512;
 
 /** An alarm deletes at most this many rows, so that it does not hold up the requests of a shared owner. */
 const DELETE_BATCH_MAX = 5_000;
 
-type AmountsById = Readonly<Record<string, number>>;
+type ValuesById = Readonly<Record<string, KeyValue>>;
 
 const getWeek = (now: EpochMs): number => Math.floor(now / WEEK_MS);
 const getExpiry = (week: number): EpochMs => epochMs((week + KEPT_WEEKS) * WEEK_MS);
@@ -48,16 +47,18 @@ const parseWeek = (rowName: string): number => Number.parseInt(rowName.slice(PRE
 const getAccountPrefix = (week: number, account: string): string =>
   `${PREFIX}${String(week).padStart(5, "0")}:${account}:`;
 const getRowName = (week: number, account: string, id: string): string =>
-  getAccountPrefix(week, account) + id.slice(0, ROW_DIGITS);
-const readRow = (kv: Kv, name: string): AmountsById => (kv.get(name) ?? {}) as AmountsById;
+  getAccountPrefix(week, account) + id.slice(0, KEY_ROW_DIGITS);
+export const readRow = (kv: Kv, name: string): ValuesById => (kv.get(name) ?? {}) as ValuesById;
 
-/** Returns the amount of the charge with this key, if it was counted here. */
-export function findCharge(kv: Kv, account: string, id: string, now: EpochMs): number | undefined {
-  // An object that has moved may have a clock that is behind, so this also reads the next week.
-  const weeks = Array.from({ length: KEPT_WEEKS + 1 }, (_, index) => getWeek(now) + 1 - index);
-  return weeks
-    .map((week) => readRow(kv, getRowName(week, account, id))[id])
-    .find((amount) => amount !== undefined);
+/** Returns the rows that may have a key. An object that has moved may have a clock that is behind, so this includes the next week. */
+export const listRowNames = (account: string, id: string, now: EpochMs): readonly string[] =>
+  Array.from({ length: KEPT_WEEKS + 1 }, (_, index) => getRowName(getWeek(now) + 1 - index, account, id));
+
+/** Returns the value of a key, if it was used here. */
+export function findCharge(kv: Kv, account: string, id: string, now: EpochMs): KeyValue | undefined {
+  return listRowNames(account, id, now)
+    .map((name) => readRow(kv, name)[id])
+    .find((value) => value !== undefined);
 }
 
 /**
@@ -68,9 +69,9 @@ export function checkChargeKey(
   kv: Kv,
   account: string,
   id: string,
-  amount: number,
+  amount: number | undefined,
   now: EpochMs,
-  elsewhere?: number,
+  elsewhere?: KeyValue,
 ): "duplicate" | "key-reused" | "too-many-charges" | undefined {
   const known = elsewhere ?? findCharge(kv, account, id, now);
   if (known !== undefined) {
@@ -82,7 +83,7 @@ export function checkChargeKey(
 
 /** Returns the name of an action's key in these rows, if it may be there. A job's charge and its refund can have the same key. */
 function getKeyName(action: CommandAction): string | undefined {
-  if (action.kind === "charge") {
+  if (action.kind === "charge" || action.kind === "acquire") {
     return action.id;
   }
   return action.kind === "adjust" && isRefund(action) ? action.id && `${action.id}r` : undefined;
@@ -93,7 +94,7 @@ export function markDuplicateCharge(
   kv: Kv,
   command: Command,
   now: EpochMs,
-  elsewhere?: number,
+  elsewhere?: KeyValue,
 ): Command | { readonly error: CommandRefusal } {
   const action = command.action as ActionByKind<"charge" | "adjust">;
   const id = getKeyName(action);
@@ -109,10 +110,10 @@ export function markDuplicateCharge(
 }
 
 /** Returns when the alarm has to delete the key. */
-export function addChargeKey(kv: Kv, account: string, id: string, amount: number, now: EpochMs): EpochMs {
+export function addChargeKey(kv: Kv, account: string, id: string, value: KeyValue, now: EpochMs): EpochMs {
   const week = getWeek(now);
   const name = getRowName(week, account, id);
-  kv.put(name, { ...readRow(kv, name), [id]: amount });
+  kv.put(name, { ...readRow(kv, name), [id]: value });
   return getExpiry(week);
 }
 
@@ -121,15 +122,22 @@ export function storeChargeKey(
   kv: Kv,
   command: Command,
   account: Account | undefined,
+  { turn }: CommandResult,
   now: EpochMs,
 ): EpochMs | undefined {
-  const action = command.action as ActionByKind<"charge" | "adjust">;
+  const action = command.action as ActionByKind<"charge" | "adjust" | "acquire">;
   const id = getKeyName(action);
+  if (id === undefined) {
+    return undefined;
+  }
+
+  const name = getAccountName(command);
+  if (action.kind === "acquire") {
+    return turn?.state === "held" ? addChargeKey(kv, name, id, `${name}.${action.ticket}`, now) : undefined;
+  }
   const isInRow = (): boolean =>
     action.kind === "adjust" && account?.idempotency?.some(([other]) => other === action.id) === true;
-  return id === undefined || action.isDuplicate || isInRow()
-    ? undefined
-    : addChargeKey(kv, getAccountName(command), id, action.amount, now);
+  return action.isDuplicate || isInRow() ? undefined : addChargeKey(kv, name, id, action.amount, now);
 }
 
 function findOldestRow(kv: Kv): string | undefined {

@@ -19,6 +19,8 @@ import {
   type CommandReply,
   decodeCommandReply,
   encodeCommand,
+  getChargeId,
+  type KeyValue,
   type ResultReply,
 } from "../../shared/protocol/commands.ts";
 import { type AccountAddress, NO_ENTRIES } from "../../shared/protocol/entries.ts";
@@ -57,8 +59,8 @@ interface Fetched {
   readonly hasArrived: boolean;
   /** True if the last address has no account. */
   readonly isGone: boolean;
-  /** The amount of the charge that was asked for, if the first address knows it. */
-  readonly charged: number | undefined;
+  /** The value of the idempotency key that was asked for, if the first address knows it. */
+  readonly charged: KeyValue | undefined;
 }
 
 interface FetchOptions {
@@ -68,7 +70,7 @@ interface FetchOptions {
 
 export interface Gathered {
   readonly hasArrived?: boolean;
-  readonly charged?: number | undefined;
+  readonly charged?: KeyValue | undefined;
   readonly error?: MoveFailure;
 }
 
@@ -162,7 +164,7 @@ export class Mover {
       }
 
       const to = { place, policy: command.rule, planLimits };
-      const findsCharge = next?.kind === "charge" ? next.id : undefined;
+      const findsCharge = next && getChargeId(next);
       const fetched = await Promise.all(
         sources.map(({ retires, ...source }) => this.#fetch(command, source, to, { retires, findsCharge })),
       );
@@ -205,7 +207,7 @@ export class Mover {
     to: Destination,
     { retires, findsCharge }: FetchOptions,
   ): Promise<Fetched> {
-    let [from, charged] = [first, undefined as number | undefined];
+    let [from, charged] = [first, undefined as KeyValue | undefined];
     for (let hops = 0; hops < HOPS_MAX; hops += 1) {
       const isFirst = from === first;
       const isFinal = isFirst && retires === true;

@@ -10,8 +10,14 @@ import { getAccountName } from "../../shared/owner/accounts.ts";
 import { addFindings, type SurveyFindings } from "../../shared/owner/commands/inspection.ts";
 import { getCommandName, getTraits, isInspection } from "../../shared/owner/commands/table.ts";
 import { decodeCommand } from "../../shared/protocol/command-schema.ts";
-import type { Command, CommandAction, CommandReply } from "../../shared/protocol/commands.ts";
-import { encodeCommandReply } from "../../shared/protocol/commands.ts";
+import type {
+  ActionByKind,
+  Command,
+  CommandAction,
+  CommandReply,
+  KeyValue,
+} from "../../shared/protocol/commands.ts";
+import { encodeCommandReply, getChargeId } from "../../shared/protocol/commands.ts";
 import type { AccountAddress } from "../../shared/protocol/entries.ts";
 import type { Announcement } from "../../shared/protocol/messages.ts";
 import { SCHEMA } from "../../shared/protocol/schema.ts";
@@ -25,6 +31,7 @@ import { LINKS_PREFIX, readLinks } from "./counter-links.ts";
 import { addRetry } from "./list-retries.ts";
 import { Mover } from "./mover.ts";
 import type { AccountRef, OwnerStore } from "./owner-store.ts";
+import { repeatReservation, settleReservationKey } from "./reservation-keys.ts";
 import { type Execution, SlotWaits } from "./slot-waits.ts";
 import { SURVEY_TIMEOUT, type Surveys } from "./surveys.ts";
 import { WARNING_PREFIX } from "./warnings.ts";
@@ -107,13 +114,13 @@ export class OwnerCommands {
   }
 
   /**
-   * @param asked the addresses that have been asked for the key of a charge
-   * @param chargedThere what one of them has charged for it
+   * @param asked the addresses that have been asked for the key of a charge or a reservation
+   * @param chargedThere the value that one of them has for it
    */
   async #handle(
     command: Command,
     asked: readonly AccountAddress[],
-    chargedThere?: number,
+    chargedThere?: KeyValue,
   ): Promise<CommandReply> {
     const { action } = command;
     const { account } = getTraits(action);
@@ -132,7 +139,7 @@ export class OwnerCommands {
     if (action.kind === "settle") {
       await this.slots.prepareSettlement(command, action);
     }
-    const chargeId = action.kind === "charge" && chargedThere === undefined ? action.id : undefined;
+    const chargeId = chargedThere === undefined ? getChargeId(action) : undefined;
     const peers = chargeId === undefined ? [] : this.mover.listChargePeers(command, asked);
     const { charged = chargedThere, error } =
       peers.length > 0 ? await this.mover.findCharge(command, peers, chargeId as string) : {};
@@ -142,8 +149,12 @@ export class OwnerCommands {
       return { error: "peer-unreachable" };
     }
     if (action.kind === "acquire") {
-      const execute = (poll: CommandAction, now: EpochMs): Execution =>
-        this.#execute({ ...command, action: poll }, now);
+      const execute = (poll: ActionByKind<"acquire">, now: EpochMs): Execution => {
+        const run = (next: CommandAction): Execution => this.#execute({ ...command, action: next }, now);
+        const stored =
+          poll.id && (charged ?? findCharge(this.#ctx.storage.kv, getAccountName(command), poll.id, now));
+        return typeof stored === "string" ? repeatReservation(stored, poll.ticket, run) : run(poll);
+      };
       return this.slots.acquire(action, execute, recall);
     }
     return this.#execute(command, epochMs(Date.now()), findings, charged).applied;
@@ -162,7 +173,12 @@ export class OwnerCommands {
   }
 
   /** Changes the account, and the rows that are stored beside it, in one write. */
-  #execute(received: Command, now: EpochMs, findings?: SurveyFindings, chargedElsewhere?: number): Execution {
+  #execute(
+    received: Command,
+    now: EpochMs,
+    findings?: SurveyFindings,
+    chargedElsewhere?: KeyValue,
+  ): Execution {
     const { kv } = this.#ctx.storage;
     const name = getAccountName(received);
     const command = markDuplicateCharge(kv, received, now, chargedElsewhere);
@@ -185,7 +201,11 @@ export class OwnerCommands {
       command.findsCharge === undefined ? undefined : findCharge(kv, name, command.findsCharge, now);
     const reply = "result" in counted ? { ...counted, ...describe?.(account, now), peers, charged } : counted;
 
-    const keyExpiresAt = "result" in reply ? storeChargeKey(kv, command, account, now) : undefined;
+    const keyExpiresAt =
+      "result" in reply ? storeChargeKey(kv, command, account, reply.result, now) : undefined;
+    if (command.action.kind === "settle") {
+      settleReservationKey(kv, name, command.action, now);
+    }
     if (getCommandName(command.action) === "forget") {
       this.#eraseOtherRows(command, now);
     }

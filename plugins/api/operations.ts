@@ -11,9 +11,9 @@
 
 import * as v from "valibot";
 import { EXPECTED_ANCHOR } from "../../shared/isolate/anchor.ts";
-import { IDEMPOTENCY_KEY_LENGTH_MAX } from "../../shared/protocol/commands.ts";
 import { LIMIT_MAX } from "../../shared/rules/parsing/rule-schema.ts";
 import {
+  acquireRequestSchema,
   bulkChangeSchema,
   clientSchema,
   forgetRequestSchema,
@@ -83,9 +83,7 @@ export interface RefundFields {
 
 const { rule, key, plan, anchor, cost } = limitRequestSchema.entries;
 const { by, who } = clientSchema.entries;
-const idempotencyKey = v.exactOptional(
-  v.pipe(v.string(), v.minLength(1), v.maxLength(IDEMPOTENCY_KEY_LENGTH_MAX)),
-);
+const { idempotencyKey } = acquireRequestSchema.entries;
 const adjustmentOptions = { plan, anchor, idempotencyKey, who };
 const amountFrom = (min: number) =>
   v.pipe(v.number(), v.safeInteger(), v.minValue(min), v.maxValue(LIMIT_MAX));

@@ -28,6 +28,18 @@ it("a token bucket keeps the debt of a settlement", async () => {
   expect((await limiter.peek("api", "ann")).retryAfter).toBeGreaterThan(8 * 86_400);
 });
 
+it("a repeated reservation gets the first receipt, until a cancellation frees its key", async () => {
+  const limiter = create({});
+  const reserve = () => limiter.reserve("api", "ann", { cost: 6, idempotencyKey: "job" });
+  await (await reserve()).cancel();
+
+  const first = await reserve();
+  expect(first).toMatchObject({ success: true, duplicate: false, used: 6 });
+  expect(await reserve()).toMatchObject({ success: true, duplicate: true, receipt: first.receipt, used: 6 });
+  await first.settle(2);
+  expect(await reserve()).toMatchObject({ success: true, duplicate: true, receipt: first.receipt, used: 2 });
+});
+
 it("a refund that changes nothing says so", async () => {
   expect((await create({}).refund("api", "ann")).warning).toMatch(/^nothing was refunded/);
 });

@@ -14,7 +14,7 @@ import { type QueueOptions, reserve, settle } from "./reservations.ts";
 export async function reserveAll(
   scope: Scope,
   calls: readonly Call[],
-  { waitMs = 0, holdMs }: Omit<QueueOptions, "ticket">,
+  { waitMs = 0, holdMs, idempotencyKey }: Omit<QueueOptions, "ticket">,
 ): Promise<CallOutcome> {
   shareCredentials(scope, calls);
 
@@ -30,9 +30,12 @@ export async function reserveAll(
 
   const until = Date.now() + waitMs;
   const held = new Map<Call, CallOutcome>();
-  const release = (): Promise<unknown> => {
+  const release = (keepsEarlier = false): Promise<unknown> => {
     const releasing = Promise.all(
-      Array.from(held.values(), ({ receipt }) => settle(scope, receipt as string, 0)),
+      Array.from(
+        held.values(),
+        ({ receipt, duplicate }) => (keepsEarlier && duplicate) || settle(scope, receipt as string, 0),
+      ),
     );
     scope.background.waitUntil(releasing.catch(() => {}));
     return forbidRepeat(releasing, "the cost could be charged twice");
@@ -47,10 +50,11 @@ export async function reserveAll(
       waitMs: remainingMs,
       holdMs: isExtended ? Math.max(ownHoldMs, Math.min(SLOT_HOLD_MAX, ownHoldMs + remainingMs)) : ownHoldMs,
       leavesQueue: true,
+      idempotencyKey,
     };
 
     const outcome = await reserve(scope, call, options).catch(async (error: unknown) => {
-      await release().catch(() => {});
+      await release(true).catch(() => {});
       throw error;
     });
     if (outcome.receipt === undefined) {
@@ -62,5 +66,11 @@ export async function reserveAll(
 
   const outcomes = calls.map((call) => held.get(call) as CallOutcome);
   const receipt = calls.map((call) => `${call.rule}:${held.get(call)?.receipt}`).join();
-  return { ...combineOutcomes(outcomes), receipt };
+  // A settlement of 0 has freed the key under its own rule only.
+  const isSettled = outcomes.some(({ account }) => account?.turn?.state === "settled");
+  if (isSettled) {
+    await release(true);
+  }
+  const duplicate = isSettled || [...held.values()][0]?.duplicate;
+  return { ...combineOutcomes(outcomes), receipt, duplicate };
 }

@@ -5,6 +5,7 @@
 
 import * as v from "valibot";
 import { BULK_CHANGE_MAX } from "../../shared/protocol/bulk-change.ts";
+import { IDEMPOTENCY_KEY_LENGTH_MAX } from "../../shared/protocol/commands.ts";
 import { BLOCK_FOR_MAX, BLOCK_FOR_MIN, durationSchema } from "../../shared/rules/parsing/rule-schema.ts";
 import { KEY_HASH_PATTERN } from "../engine/owners/named-key.ts";
 import { MULTI_RECEIPT } from "../operations/multi-receipt.ts";
@@ -47,6 +48,7 @@ export const acquireRequestSchema = v.strictObject({
   ...limitRequestSchema.entries,
   waitMs: v.exactOptional(v.pipe(v.number(), v.safeInteger(), v.minValue(0), v.maxValue(WAIT_MS_MAX))),
   ticket: v.exactOptional(v.pipe(v.string(), v.regex(/^[0-9a-f]{16}$/))),
+  idempotencyKey: v.exactOptional(stringUpTo(IDEMPOTENCY_KEY_LENGTH_MAX)),
 });
 
 /** The items of a list are validated one by one, so that an error can name the item. */
@@ -56,6 +58,7 @@ export const multiAcquireSchema = v.strictObject({
   all: listSchema,
   waitMs: acquireRequestSchema.entries.waitMs,
   holdMs: acquireRequestSchema.entries.holdMs,
+  idempotencyKey: acquireRequestSchema.entries.idempotencyKey,
 });
 export const batchSchema = v.strictObject({ requests: listSchema });
 

@@ -53,11 +53,13 @@ export interface AcquireRequest extends Omit<LimitRequest, "drain"> {
   readonly waitMs?: number | undefined;
   /** The ticket of an earlier decision. Pass it to keep the same position in the queue. */
   readonly ticket?: string | undefined;
+  /** Identifies the job. A repeated call reserves nothing more, and gets the first receipt. A settlement of 0 frees the key. */
+  readonly idempotencyKey?: string | undefined;
 }
 
 /** The input of `acquire` for several rules, each named once. Either all rules hold their cost, or none does. */
 export interface AcquireTogether<Request = Omit<LimitRequest, "holdMs" | "drain">>
-  extends Pick<AcquireRequest, "waitMs" | "holdMs"> {
+  extends Pick<AcquireRequest, "waitMs" | "holdMs" | "idempotencyKey"> {
   readonly all: readonly Request[];
 }
 

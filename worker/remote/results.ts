@@ -69,6 +69,8 @@ export interface LimitDecision {
   readonly receipt?: string;
   /** A caller that retries with this ticket within a minute keeps its position in the queue. */
   readonly ticket?: string;
+  /** After `acquire` with an `idempotencyKey`: true if an earlier call has made the reservation. */
+  readonly duplicate?: boolean;
   /** After `peek` or an adjustment: why the rule's requests may use another counter than this key's. */
   readonly warning?: string;
 }

@@ -54,9 +54,13 @@ async function reserve(connection: Connection, encoded: EncodedCall): Promise<ob
   };
   signal?.addEventListener("abort", onDisconnect);
   try {
-    const granted = (await getValue(connection, encoded)) as { readonly receipt?: string };
+    const granted = (await getValue(connection, encoded)) as {
+      readonly receipt?: string;
+      readonly duplicate?: boolean;
+    };
     const { receipt, ...result } = granted;
-    if (release === undefined || receipt === undefined) {
+    // A duplicate's receipt belongs to an earlier call.
+    if (release === undefined || receipt === undefined || granted.duplicate) {
       return addSettlement(connection, granted);
     }
     // The limiter has granted the reservation before it heard of the disconnect.

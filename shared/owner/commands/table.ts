@@ -79,6 +79,7 @@ type Actions = { readonly [Kind in Exclude<CommandAction["kind"], "adjust">]: Ac
 } & {
   readonly inspect: ActionByKind<"peek">;
   readonly "inspect-transfer": ActionByKind<"peek">;
+  readonly "acquire-once": ActionByKind<"acquire">;
   readonly forget: ActionByKind<"reset">;
   readonly "replace-ban": ActionByKind<"block">;
   readonly "remove-override": ActionByKind<"override">;
@@ -88,6 +89,8 @@ export function getCommandName(action: CommandAction): keyof Actions {
   switch (action.kind) {
     case "peek":
       return action.forTransfer ? "inspect-transfer" : action.cost === undefined ? "inspect" : "peek";
+    case "acquire":
+      return action.id === undefined ? "acquire" : "acquire-once";
     case "reset":
       return action.forget ? "forget" : "reset";
     case "block":
@@ -135,6 +138,8 @@ const READ = {
   withoutAccount: {},
   awaitsDelivery: false,
 } as const;
+/** A ticket has one slot, so a repeat needs no record. */
+const ACQUIRE = { ...CHANGE, handle: handlers.handleAcquire, retry: null, awaitsDelivery: false } as const;
 /** A second reset would forgive the requests since the first. */
 const RESET = {
   ...CHANGE,
@@ -176,14 +181,9 @@ const COMMANDS: { readonly [Name in keyof Actions]: CommandTraits<Actions[Name]>
   inspect: { ...READ, survey: "passive" },
   "inspect-transfer": { ...READ, survey: "passive", account: "ignores", describe: describeTransfer },
 
-  // A ticket has one slot, so a repeated `acquire` needs no record.
-  acquire: {
-    ...CHANGE,
-    handle: handlers.handleAcquire,
-    retry: null,
-    account: "prefers",
-    awaitsDelivery: false,
-  },
+  acquire: { ...ACQUIRE, account: "prefers" },
+  // The idempotency key may be wherever the account is.
+  "acquire-once": ACQUIRE,
   settle: {
     ...CHANGE,
     handle: handlers.handleSettle,

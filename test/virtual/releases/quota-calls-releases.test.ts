@@ -50,6 +50,20 @@ describe.skipIf(PREVIOUS === undefined)("beside version 0.11.0", () => {
     },
   );
 
+  it("its objects refuse a reservation with an idempotency key, and the key outlasts a rollback", async () => {
+    const { site, connect } = await start();
+    const reserve = () =>
+      connect().code("reserve", "api", "ann", { cost: 30, hold: "1h", idempotencyKey: "job" });
+    const { receipt } = await reserve();
+
+    await site.redeployObjects({ source: PREVIOUS });
+    expect(await reserve()).toMatchObject({ code: "unavailable" });
+    expect(await connect().code("settle", receipt, 10)).toBe(true);
+
+    await site.redeploy({ source: undefined });
+    expect(await reserve()).toMatchObject({ duplicate: true, receipt, used: 10 });
+  });
+
   it("a rollback keeps charges, credits, usage and an unlimited override, and the keys outlast it", async () => {
     const { site, connect } = await start();
     const charge = () => connect().code("charge", "api", "ann", 130, { idempotencyKey: "job" });

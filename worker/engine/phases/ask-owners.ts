@@ -227,9 +227,10 @@ async function askQuestion(
   }
 
   // Any other rule in the set is the rule's `candidate`, a second limit in shadow mode. It counts only the calls that
-  // the rule itself allows.
+  // the rule itself allows, and no repeated reservation.
   const set = limiter.noRules.withRules(request.set.indexes.filter((index) => index !== question.index));
-  if (set.isEmpty || decision?.admitted === false) {
+  const isRepeat = decision?.verdict?.account?.turn?.receipt !== undefined;
+  if (set.isEmpty || decision?.admitted === false || isRepeat) {
     return decision;
   }
   return addCandidate(decision, await askCounters(deps, { ...request, set }));
