@@ -51,9 +51,9 @@ export interface Env<Secret extends string | SecretBinding = string> {
   readonly ANALYTICS?: AnalyticsEngineDataset;
   /** `false` makes Onecount ignore ANALYTICS, for an application that has its own binding of that name. */
   readonly WRITE_ANALYTICS?: string | boolean;
-  /** Receives a message when a client reaches a rule's `warn_at`. */
+  /** Receives a message when a client reaches a rule's `warn_at` or `warn_remaining`. */
   readonly WARN_QUEUE?: Queue;
-  /** The webhook that receives the same `warn_at` messages, and the base64 secret that signs them. */
+  /** The webhook that receives the same messages, and the base64 secret that signs them. */
   readonly WARN_URL?: Secret;
   readonly WARN_SECRET?: Secret;
   /** The secret for hashing keys. By default, a private one is derived from the Durable Object namespace. */

@@ -45,7 +45,7 @@ function formatNotice(plan: Plan, urls: number): string {
   ];
   return `The probe sends ${formatCount(countRequests(plan), "request")} under the rule ${quote(plan.rule.name)}, and makes at most ${countOtherCalls(plan, urls)} other API calls.
 It writes ${writes.join(", ")} and a ban for four keys that begin with ${plan.prefix}, and then erases them.
-Its calls stay in your metrics and logs. If the rule has warn_at, you get quota warnings for these keys.
+Its calls stay in your metrics and logs. If the rule has warn_at or warn_remaining, you get quota warnings for these keys.
 `;
 }
 

@@ -16,7 +16,7 @@ import { type DurationMs, durationMs, type EpochMs, epochMs } from "../../shared
 import { CALL_TIMEOUT } from "../calls.ts";
 import type { Kv } from "../kv.ts";
 
-/** A warning's row name is this prefix, the account's name and the level. Version 0.10.0 omits the level. */
+/** A warning's row name is this prefix, the account's name, and the level with its kind. Version 0.10.0 omits the level. */
 export const WARNING_PREFIX = "warning:";
 
 /** A warning that is still undelivered after this time gets one last attempt. */
@@ -45,7 +45,7 @@ export class WarningSender {
     const { WARN_QUEUE, WARN_URL, ENFORCE } = this.#env;
     const hasReceiver = (WARN_QUEUE || WARN_URL) && isEnabled(ENFORCE, true);
     return hasReceiver
-      ? this.#attempt(`${WARNING_PREFIX}${account}:${warning.level}`, warning, now)
+      ? this.#attempt(`${WARNING_PREFIX}${account}:${warning.kind ?? ""}${warning.level}`, warning, now)
       : undefined;
   }
 

@@ -13,6 +13,7 @@ const EXPLAINED_IN: Readonly<Record<string, string>> = {
   "cost.hold": "Costs from the response",
   block_for: "Bans",
   warn_at: "Quota warnings",
+  warn_remaining: "Quota warnings",
 };
 
 /** The page shows the name as the key of a rule, so the field `name` gets no entry. */

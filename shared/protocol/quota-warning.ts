@@ -1,8 +1,8 @@
 // The package exports this type, so this file has no imports.
 
 /**
- * Sent when a client has used a fraction of its limit that the rule's `warn_at` specifies. This is the body
- * of the webhook or of the queue message.
+ * Sent when a client has reached a level of the rule's `warn_at` or `warn_remaining`. This is the body of the webhook or of
+ * the queue message.
  */
 export interface QuotaWarning {
   /** Stays the same when this warning is delivered again, so it can be used for deduplication. */
@@ -11,10 +11,14 @@ export interface QuotaWarning {
   readonly rule: string;
   /** The readable key, such as `key=acme`, if `key_display` or `KEY_DISPLAY` allows it. Otherwise it is the key's hash. */
   readonly key: string;
-  /** The level of `warn_at` that the client has reached. At the level 1, `used` can be below `limit`, if the rest was too little for a request. */
+  /** Set if `level` is a level of `warn_remaining`. Otherwise it is one of `warn_at`. */
+  readonly kind?: "warn_remaining";
+  /** The level that the client has reached. At the level 1 of `warn_at`, `used` can be below `limit`, if the rest was too little for a request. */
   readonly level: number;
   readonly used: number;
   readonly limit: number;
+  /** The quota and the credits that are left. Only a warning of `warn_remaining` has it. */
+  readonly remaining?: number;
   /** When the owner detected the usage, as Unix time in milliseconds. */
   readonly at: number;
 }

@@ -141,3 +141,20 @@ it("an owner sends each level with the customer's name, and the level 1 at the f
     ),
   );
 });
+
+it("an owner warns once when a balance falls to warn_remaining, and again after a purchase", async () => {
+  const limiter = createLimiter({ rules: { balance: { limit: 0, window: "month", warn_remaining: 100 } } });
+  const warnings: QuotaWarning[] = [];
+  Object.assign(env, { WARN_QUEUE: { send: async (warning: QuotaWarning) => void warnings.push(warning) } });
+  onTestFinished(() => void Object.assign(env, { WARN_QUEUE: undefined }));
+
+  const id = crypto.randomUUID();
+  for (const _ of [1, 2]) {
+    await limiter.topUp("balance", id, 1_000, { carryOver: true });
+    for (const cost of [850, 60, 10, 80]) {
+      await limiter.limit("balance", id, { cost });
+    }
+  }
+  const warning = { kind: "warn_remaining", level: 100, remaining: 90 };
+  await vi.waitFor(() => expect(warnings).toMatchObject([warning, warning]));
+});

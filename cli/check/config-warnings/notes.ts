@@ -46,14 +46,18 @@ const formatProxySecretNote = (scope: Deployment): string =>
  * want only the header.
  */
 function getWebhookNotes(rules: readonly Rule[], { checked }: Scopes): readonly string[] {
-  const ruleWithWarnAt = rules.find(({ warnAt }) => warnAt !== undefined);
+  const rule = rules.find(({ warnAt, warnRemaining }) => (warnAt ?? warnRemaining) !== undefined);
   const hooks = checked.filter((scope) => scope.vars.WARN_URL || isInSecretsStore(scope, "WARN_URL"));
-  if (ruleWithWarnAt === undefined) {
-    return hooks.length === 0 ? [] : ["nothing is sent to WARN_URL, because no rule here has warn_at"];
+  if (rule === undefined) {
+    return hooks.length === 0
+      ? []
+      : ["nothing is sent to WARN_URL, because no rule here has warn_at or warn_remaining"];
   }
   if (hooks.length === 0) {
+    const [field, effect] =
+      rule.warnAt === undefined ? ["warn_remaining", "nothing"] : ["warn_at", "only the header x-near-limit"];
     return [
-      `the rule ${quote(ruleWithWarnAt.name)} has warn_at, but WARN_URL is not set here. Without WARN_URL or the queue WARN_QUEUE, only the header x-near-limit reports the warning`,
+      `the rule ${quote(rule.name)} has ${field}, but WARN_URL is not set here. Without WARN_URL or the queue WARN_QUEUE, ${effect} reports the warning`,
     ];
   }
   const unsigned = hooks.filter(

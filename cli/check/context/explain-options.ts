@@ -22,6 +22,7 @@ type RuleTuning = Pick<
   | "algorithm"
   | "warnAt"
   | "warnAgainAt"
+  | "warnRemaining"
   | "waitMax"
 >;
 
@@ -32,6 +33,7 @@ export const explainRuleOptions = (rule: RuleTuning): readonly string[] => [
   ...explainLease(rule),
   ...explainSpread(rule),
   ...explainWarnAt(rule),
+  ...explainWarnRemaining(rule),
   ...explainWaiting(rule),
 ];
 
@@ -96,6 +98,15 @@ function explainWarnAt({ warnAt, warnAgainAt }: RuleTuning): readonly string[] {
   const levels = warnAgainAt === undefined ? warnAt : `[${[warnAt, ...warnAgainAt].join(", ")}]`;
   return [
     `warn_at = ${levels}: your handler gets the header x-near-limit; a warning is sent only if the Worker has WARN_QUEUE, or WARN_URL and the secret WARN_SECRET`,
+  ];
+}
+
+function explainWarnRemaining({ warnRemaining }: RuleTuning): readonly string[] {
+  if (warnRemaining === undefined) {
+    return [];
+  }
+  return [
+    `warn_remaining = [${warnRemaining.join(", ")}]: a warning is sent when a client's quota and credits fall to a level, if the Worker has WARN_QUEUE, or WARN_URL and the secret WARN_SECRET`,
   ];
 }
 

@@ -46,7 +46,7 @@ export function choosePartsBeforeHub(parts: readonly RulePart[], now: EpochMs): 
   const chosen = chooseEarlyParts(parts, -1, now);
   // An owner may send a quota warning or record usage as soon as it grants.
   const hasLastingEffects = chosen.some(
-    ({ limits: { rule } }) => rule.warnAt !== undefined || rule.usage === true,
+    ({ limits: { rule } }) => (rule.warnAt ?? rule.warnRemaining) !== undefined || rule.usage === true,
   );
   return hasLastingEffects ? [] : chosen;
 }

@@ -7,6 +7,7 @@ import type { Account } from "../account.ts";
 import { clearUsage } from "../commands/adjustments.ts";
 import { forgetAnchor } from "../quota/anchor.ts";
 import { getOverLimitUntil, getQuota, getUsedQuota, recordFormerLimit } from "../quota/quota.ts";
+import { rearmMarks } from "../quota/remaining-warning.ts";
 import { rearmWarnings } from "../quota/warning.ts";
 
 /** Removes what a reset alone would keep: the manual ban, the anchor, the override, top-ups, credits and idempotency keys. */
@@ -20,6 +21,7 @@ export function forgetClient(account: Account, now: EpochMs): void {
   account.unrecorded = undefined;
   account.lastRequest = undefined;
   account.lastCost = undefined;
+  account.marks = undefined;
   account.transfers = undefined;
   account.idempotency = undefined;
   account.notes = undefined;
@@ -38,6 +40,7 @@ export function resetAccount(account: Account, now: EpochMs): void {
   }
   account.autoBan = undefined;
   rearmWarnings(account, now);
+  rearmMarks(account, now);
 }
 
 /**
@@ -92,5 +95,6 @@ export function applyOverride(account: Account, action: ActionByKind<"override">
   if (getQuota(account).limit > before) {
     account.autoBan = undefined;
     rearmWarnings(account, now);
+    rearmMarks(account, now);
   }
 }

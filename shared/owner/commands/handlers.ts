@@ -3,7 +3,13 @@
 import { scaleOverride } from "../../entries/override-rate.ts";
 import { FOREVER } from "../../forever.ts";
 import type { CommandResult } from "../../protocol/command-result.ts";
-import type { ActionByKind, Adjustment, Command, CommandRefusal } from "../../protocol/commands.ts";
+import {
+  type ActionByKind,
+  type Adjustment,
+  type Command,
+  type CommandRefusal,
+  isCreditMark,
+} from "../../protocol/commands.ts";
 import { getEntryId } from "../../protocol/entries.ts";
 import { getMaxLimit } from "../../rules/bounds/capacity.ts";
 import type { DurationMs } from "../../time.ts";
@@ -22,6 +28,7 @@ import { adoptRuleChange } from "../quota/change.ts";
 import { expireOverdue } from "../quota/charges.ts";
 import { describeLastRequest, noteRequest } from "../quota/last-request.ts";
 import { getUsedQuota } from "../quota/quota.ts";
+import { rearmMarks } from "../quota/remaining-warning.ts";
 import { applyRequestLimit, viewAccount } from "../quota/request-limit.ts";
 import {
   applyAdjustment,
@@ -270,6 +277,7 @@ export function handleTransfer(
   if (error !== undefined) {
     return refuse(error);
   }
+  rearmMarks(account, now, true);
   return commitChange(account, command, { command: "other" }, () => inspectAccount(account, now), now);
 }
 
@@ -300,6 +308,9 @@ export function handleAdjustment(
   const effect = detectNoChange(account, now, () => applyAdjustment(account, action, now));
   if (isRefund(action)) {
     return commitRefund(account, command, before, effect, now);
+  }
+  if (action.type !== "remove-credits" && !isCreditMark(action)) {
+    rearmMarks(account, now, action.type === "set-count");
   }
   const buildResult = () => ({ ...peek(account, 1, now), ...(action.type === "remove-credits" && effect) });
   return commitChange(account, command, { command: "other" }, buildResult, now);

@@ -19,6 +19,7 @@ import { getAlgorithm } from "../quota/algorithms.ts";
 import { noteAnchor } from "../quota/anchor.ts";
 import { advanceAccount, chargeAccount } from "../quota/charges.ts";
 import { countUsage, getPeriodEnd, getUsedQuota } from "../quota/quota.ts";
+import { rearmMarks } from "../quota/remaining-warning.ts";
 import { decodeRow } from "../row.ts";
 import { addKeys, addPeers, describeEntries, isCopy, markOriginal, mergeEntries } from "./copies.ts";
 import { countAlike, pickFields } from "./fields.ts";
@@ -82,6 +83,9 @@ export function arrive(
     now,
   );
   mergeTopUps(account, arriving, topUp, parcel.to.place, isAlike, now);
+  if (!counter.isTaken) {
+    rearmMarks(account, now, true);
+  }
   const overage = counter.isTaken ? arriving.overage : clearOverage(arriving);
   account.overage = overage ? [...(account.overage ?? []), ...overage] : account.overage;
 

@@ -21,6 +21,7 @@ const FATES = {
   setCount: "counter",
   carried: "counter",
   warned: "counter",
+  marks: "counter",
   lastCost: "counter",
   autoBan: "counter",
   pardonedUntil: "counter",

@@ -19,6 +19,7 @@ import { adoptRuleChange } from "./change.ts";
 import { keepWindow } from "./first-request-window.ts";
 import { getBaseQuota } from "./period-quota.ts";
 import { expireTemporaryLimits, getRequestLimit, keepRefill } from "./quota.ts";
+import { renewMarks } from "./remaining-warning.ts";
 
 const HOUR: DurationMs = durationMs(3_600_000);
 /** Twice the longest ban. An escalating ban with many steps would otherwise keep a row for most of a year. */
@@ -36,6 +37,7 @@ export function applyRequestLimit(account: Account, request: StatedLimit, now: E
   expireTemporaryLimits(account, now);
   const isNoted = noteAnchor(account, request.rule, now);
   if (request.keepsLimit === true) {
+    renewMarks(account, now);
     return isAdopted || isNoted;
   }
   const previous = getBaseQuota(account);
@@ -50,6 +52,7 @@ export function applyRequestLimit(account: Account, request: StatedLimit, now: E
   if (changes !== undefined) {
     keepRefill(account, previous, now);
   }
+  renewMarks(account, now);
   return isAdopted || isNoted || changes !== undefined;
 }
 

@@ -17,14 +17,13 @@ import { addHeldCredits } from "../credits/holds.ts";
 import type { Credits } from "../credits/state.ts";
 import { getAlgorithm } from "./algorithms.ts";
 import { getOwnLimit, getPeriodEnd, getQuota, isSuspended, omitCharges } from "./quota.ts";
+import { takeRemainingWarnings } from "./remaining-warning.ts";
 
 /**
  * The minimum delay before a warning is sent again. Each delay equals the age of the warning, so the delays
  * double. Each alarm also scans all rows of the object, which must not happen more often than this.
  */
 export const WARNING_RETRY_MIN: DurationMs = durationMs(10_000);
-
-const NO_WARNINGS: readonly QuotaWarning[] = [];
 
 interface Usage {
   readonly used: number;
@@ -103,11 +102,19 @@ export function takeDueWarnings(
   rejectedCosts: readonly number[],
   now: EpochMs,
 ): readonly QuotaWarning[] {
-  const { policy, key, label = key, leases, setCount } = account;
   account.warningCheckAt = NEVER;
+  return [...takeFractionWarnings(account, rejectedCosts, now), ...takeRemainingWarnings(account, now)];
+}
+
+function takeFractionWarnings(
+  account: Account,
+  rejectedCosts: readonly number[],
+  now: EpochMs,
+): readonly QuotaWarning[] {
+  const { policy, key, label = key, leases, setCount } = account;
   // The credits and top-ups of an account that has left are missing here, so its quota would seem used up.
   if (policy.warnAt === undefined || account.away?.isNeeded) {
-    return NO_WARNINGS;
+    return [];
   }
 
   const open = leases.getOpenCharges(now);

@@ -10,7 +10,7 @@ import { createProblem, type ProblemPath, type RuleProblem } from "./rule-proble
 /** Fields about windows or charging, which do not apply to a concurrency limit. */
 export const UNSUPPORTED_FIELDS: readonly string[] = [
   ...["window", "threshold", "excess_max", "lease", "grace", "burst", "block_for"],
-  ...["align", "spread", "candidate", "count", "cost", "warn_at"],
+  ...["align", "spread", "candidate", "count", "cost", "warn_at", "warn_remaining"],
 ];
 
 export interface RewrittenRule {

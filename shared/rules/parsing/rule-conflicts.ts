@@ -177,6 +177,17 @@ function checkExact({ get, report }: Subject): void {
   }
 }
 
+/** An owner does not see the requests that isolates allow on their own, so its warning would come late or never. */
+function checkWarnRemaining({ raw, get, report }: Subject): void {
+  if (get("threshold") !== 1 || Number(get("grace")) > 0) {
+    report(
+      ["warn_remaining"],
+      raw.warn_remaining,
+      "no value. This field requires an exact rule, without a threshold or grace",
+    );
+  }
+}
+
 function checkAlign({ raw, get, report, definition }: Subject): void {
   if (raw.align !== "first-request") {
     return;
@@ -247,6 +258,7 @@ const CHECKS: readonly (readonly [field: keyof RuleConfig, check: (subject: Subj
   ["threshold", checkThreshold],
   ["grace", checkGrace],
   ["exact", checkExact],
+  ["warn_remaining", checkWarnRemaining],
   ["align", checkAlign],
   ["cost", checkCost],
 ];

@@ -73,6 +73,7 @@ export const EDITS: Readonly<Record<Field, Edit>> = {
   "action.header": { set: { action: { kind: "tag", header: "x-suspect" } } },
   block_for: { set: { block_for: ["2h", "2d", "9d"] } },
   warn_at: { set: { warn_at: [0.9, 1] } },
+  warn_remaining: { set: { warn_remaining: [5, 0], threshold: undefined } },
   over: { set: { over: "wait", block_for: undefined } },
   wait_max: { set: { over: "wait", wait_max: "1s", block_for: undefined } },
   on_failure: { set: { on_failure: "closed" } },

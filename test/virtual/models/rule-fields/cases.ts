@@ -125,6 +125,7 @@ export const CASES: Record<Exclude<keyof typeof RULE_FIELDS, "name">, readonly C
     { set: { block_for: "3h" }, steps: [...repeat(3), { afterMs: 2 * HOUR }, { afterMs: 2 * HOUR }] },
   ],
   warn_at: [{ set: { warn_at: 0.5 }, steps: repeat(2), observes: "warnings" }],
+  warn_remaining: [{ set: { warn_remaining: 1 }, steps: repeat(2), observes: "warnings" }],
   over: [{ set: { over: "wait" }, rule: { window: "5s" }, steps: repeat(3) }],
   wait_max: [{ set: { wait_max: "30s" }, rule: { over: "wait", window: "20s" }, steps: repeat(3) }],
   owners: [{ set: { owners: 1 }, steps: from("203.0.113.1", "203.0.113.2"), observes: "owners" }],
