@@ -55,6 +55,8 @@ interface DecisionFields {
   readonly source: "local" | "owner" | "fallback";
   /** The quota under each rule that reports one. */
   readonly quotas: readonly Quota[];
+  /** The quota headers that a middleware would send, if any. `toHeaders` and `toResponse` read them. */
+  readonly headers?: Readonly<Record<string, string>>;
   /** After `peek`: why the rule's requests may use another counter than this key's. */
   readonly warning?: string;
 }
@@ -78,6 +80,8 @@ export interface Denied extends DecisionFields {
   readonly success: false;
   /** Why the request was rejected. */
   readonly reason?: "limit" | "blocked" | "denied" | "too-large" | "unavailable";
+  /** Only under a `limit` of 0: set if the client is refused for another cause than its lack of quota, such as the `deny` list. */
+  readonly forbidden?: true;
   /**
    * Set if `acquire` stopped waiting while the request was still queued. Pass it to `acquire` within a minute
    * to keep the position in the queue.

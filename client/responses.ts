@@ -71,6 +71,7 @@ function parseDecision(decision: unknown): Outcome {
     retryAfter,
     source: source as Denied["source"],
     quotas: quotas.flatMap(readQuotas),
+    ...(isObject(decision.headers) && { headers: decision.headers as Record<string, string> }),
   };
   if (success) {
     return { kind: "admitted", success, ...decided, ...(typeof receipt === "string" && { receipt }) };
@@ -80,6 +81,7 @@ function parseDecision(decision: unknown): Outcome {
     success,
     ...decided,
     ...(typeof reason === "string" && { reason: reason as NonNullable<Denied["reason"]> }),
+    ...(decision.forbidden === true && { forbidden: true }),
     ...(typeof ticket === "string" && { ticket }),
   };
 }

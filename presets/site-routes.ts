@@ -2,7 +2,7 @@
 import type { BuiltInPlugin } from "../worker/engine/hooks/plugin.ts";
 
 export { LimiterError } from "../worker/library/error.ts";
-export { toResponse } from "../worker/library/to-response.ts";
+export { toHeaders, toResponse } from "../worker/library/to-response.ts";
 export { createRouteLimiter as createLimiter } from "./site/route-limiter.ts";
 
 export const accuracy: BuiltInPlugin = { kind: "built-in", name: "accuracy" };

@@ -15,5 +15,5 @@ export { dashboard } from "../plugins/dashboard/isolate.ts";
 export { metrics } from "../plugins/metrics/isolate.ts";
 export { usage } from "../plugins/usage/isolate.ts";
 export { LimiterError } from "../worker/library/error.ts";
-export { toResponse } from "../worker/library/to-response.ts";
+export { toHeaders, toResponse } from "../worker/library/to-response.ts";
 export { createLimiter } from "./site/create-limiter.ts";

@@ -42,23 +42,23 @@ export const CALLS = {
     const first = requests[0] as LimitRequest;
     const { holdMs } = first;
     if (holdMs !== undefined) {
-      return toDecision(await reserve(api.scope, toCall(api, first), { holdMs }));
+      return api.toDecision(await reserve(api.scope, toCall(api, first), { holdMs }));
     }
-    return toDecision(await limit(api.scope, toCalls(api, requests)));
+    return api.toDecision(await limit(api.scope, toCalls(api, requests)));
   },
 
   async peek(api, input): Promise<LimitDecision> {
     const requests = parseLimitRequest(input, false, api.isBinding);
-    return toDecision(await peek(api.scope, toCalls(api, requests, true)));
+    return api.toDecision(await peek(api.scope, toCalls(api, requests, true)));
   },
 
   async acquire(api, input): Promise<LimitDecision> {
     const together = parseAcquireTogether(input, api.isBinding);
     if (together !== undefined) {
-      return toDecision(await reserveAll(api.scope, toCalls(api, together.all), together));
+      return api.toDecision(await reserveAll(api.scope, toCalls(api, together.all), together));
     }
     const request = parseAcquireRequest(input, api.isBinding);
-    return toDecision(await reserve(api.scope, toCall(api, request), request));
+    return api.toDecision(await reserve(api.scope, toCall(api, request), request));
   },
 
   async settle({ scope }, input): Promise<SettlementResult> {

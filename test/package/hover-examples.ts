@@ -9,7 +9,7 @@ const CONTEXT = `
   import { createLimiter, type Reservation } from "onecount";
   export { WorkerEntrypoint } from "cloudflare:workers";
   export { AutoRouter } from "itty-router";
-  export { createLimiter, getLimitResult, LimiterError, toResponse } from "onecount";
+  export { createLimiter, getLimitResult, LimiterError, toHeaders, toResponse } from "onecount";
   export type { Observer, RuleDefinition, RuleName } from "onecount";
   export { accuracy, accuracyObjects } from "onecount/accuracy";
   export { createBetterAuthStorage, createRateLimitBinding } from "onecount/adapters";

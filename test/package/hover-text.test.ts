@@ -116,6 +116,7 @@ describe("the API of createLimiter", () => {
     ...["onecount", "onecount/core"].flatMap((entry) => [
       [entry, "createLimiter"],
       [entry, "getLimitResult"],
+      [entry, "toHeaders"],
       [entry, "toResponse"],
     ]),
     ...["onecount/hono", "onecount/core/hono"].map((entry) => [entry, "rateLimit"]),

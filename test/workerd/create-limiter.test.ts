@@ -4,7 +4,14 @@ import { env } from "cloudflare:workers";
 import { Hono } from "hono";
 import { AutoRouter } from "itty-router";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { createLimiter, type DecisionEvent, type Limiter, LimiterError } from "../../presets/core.ts";
+import {
+  createLimiter,
+  type DecisionEvent,
+  type Limiter,
+  LimiterError,
+  toHeaders,
+  toResponse,
+} from "../../presets/core.ts";
 import { rateLimit } from "../../presets/hono.ts";
 import { rateLimit as ittyRateLimit } from "../../presets/itty.ts";
 import { countAllowed } from "../count-allowed.ts";
@@ -39,6 +46,58 @@ it.each(["limit", "peek", "reserve"] as const)(
     expect(await countAllowed(3, () => call(preflight))).toBe(3);
   },
 );
+
+it("toHeaders and toResponse follow the limiter's style of headers", async () => {
+  const limiter = createLimiter({
+    env: createEnv(),
+    headers: "legacy",
+    rules: { api: { ...rule, exact: true } },
+  });
+  const result = await limiter.limit("api", "ann", { cost: 2 });
+  expect(toHeaders(result)).toEqual({
+    "X-RateLimit-Limit": "2",
+    "X-RateLimit-Remaining": "0",
+    "X-RateLimit-Reset": expect.stringMatching(/^\d{10}$/),
+  });
+
+  const { status, headers } = toResponse(await limiter.limit("api", "ann"));
+  expect([status, headers.get("X-RateLimit-Remaining"), headers.has("RateLimit")]).toEqual([429, "0", false]);
+});
+
+it.each([
+  [413, "a length above the maximum", () => "x".repeat(101)],
+  [411, "an unknown length", () => new ReadableStream()],
+  [429, "a length above the limit", () => "x".repeat(51)],
+])("toResponse has a middleware's %i for an upload of %s", async (status, _, createBody) => {
+  const cost = { by: "header:content-length", max: 100 } as const;
+  const bindings = createEnv();
+  const limiter = createLimiter({
+    env: bindings,
+    rules: { uploads: { ...rule, limit: 100, limits: { by: "header:x-plan", small: 50 }, cost } },
+  });
+  const headers = { "CF-Connecting-IP": "203.0.113.9", "x-plan": "small" };
+  const upload = () => new Request("https://example.com/", { method: "POST", headers, body: createBody() });
+  const send = (options: object) =>
+    limiter
+      .protect(handler, "uploads", options)
+      .fetch(upload() as never, bindings as never, createExecutionContext());
+
+  const expected = await send({});
+  const { title } = await expected.json<{ title: string }>();
+  const attempt = await limiter.attempt({ uploads: upload() }, handler, { failed: () => true });
+  const responses = [
+    toResponse(await limiter.limit("uploads", upload())),
+    toResponse(await limiter.peek("uploads", upload())),
+    toResponse(await limiter.reserve("uploads", "ann", { request: upload() })),
+    toResponse(attempt.rejection as never),
+    await send({ onDenied: (_: unknown, result: never) => toResponse(result) }),
+  ];
+  expect(expected.status).toBe(status);
+  for (const response of responses) {
+    expect([response.status, response.headers.has("Retry-After")]).toEqual([status, false]);
+    expect(await response.json()).toMatchObject({ title, status });
+  }
+});
 
 it("unban lifts the automatic ban of a client's preflights", async () => {
   const limiter = createLimiter({

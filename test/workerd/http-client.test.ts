@@ -1,6 +1,7 @@
 /** The HTTP client against the real HTTP API. */
 
 import { describe, expect, it } from "vitest";
+import { toHeaders, toResponse } from "../../client/index.ts";
 import { createApiClient, freshBinding } from "./fresh-api.ts";
 import { createRule, freshWorker } from "./fresh-worker.ts";
 
@@ -34,6 +35,7 @@ describe("the client and the API", () => {
       retryAfter: 0,
       source: "owner",
       quotas: [quota],
+      headers: expect.any(Object),
     });
     expect((await worker.fetch("/", { ip: "203.0.113.9" })).status).toBe(200);
     expect(await client.limit(request)).toMatchObject({
@@ -41,6 +43,25 @@ describe("the client and the API", () => {
       remaining: 0,
       retryAfter: expect.any(Number),
     });
+  });
+
+  it("give a server the headers and the rejection for its own client", async () => {
+    const { client } = await createClient();
+    const outcomes = [
+      await client.peek(request),
+      await client.limit({ ...request, cost: 2 }),
+      await client.acquire(request),
+    ];
+    const decisions = outcomes.filter((outcome) => outcome.kind !== "failed");
+    expect(decisions.map((decision) => toHeaders(decision).RateLimit?.split(";t=")[0])).toEqual([
+      '"test";r=2',
+      '"test";r=0',
+      '"test";r=0',
+    ]);
+
+    const { status, headers } = toResponse(decisions[2] as never);
+    expect(status).toBe(429);
+    expect(headers.get("RateLimit")).toBe(`"test";r=0;t=${headers.get("Retry-After")}`);
   });
 
   it("decide each entry of a batch independently", async () => {

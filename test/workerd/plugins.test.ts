@@ -81,6 +81,8 @@ describe("an observer", () => {
     const last = recorder.events.at(-1);
     expect(last).toEqual({
       allowed: false,
+      reason: "limit",
+      waitedMs: 0,
       rule: "test",
       cost: 1,
       how: "blocked",
@@ -97,7 +99,30 @@ describe("an observer", () => {
   it("receives the rejection of a client on a deny list", async () => {
     const recorder = createRecorder();
     expect(await createCoreClient([recorder], { deny: ["203.0.113.9"] }).sendMany(1)).toEqual([403]);
-    expect(recorder.events).toMatchObject([{ allowed: false, rule: "test" }]);
+    expect(recorder.events).toMatchObject([{ allowed: false, reason: "denied", rule: "test" }]);
+  });
+
+  it.each(["limit", "reserve"] as const)("learns why %s was rejected", async (method) => {
+    const recorder = createRecorder();
+    const limiter = createLimiter({ plugins: [recorder], env: createCoreClient([]).bindings });
+    await limiter.block("test", "bob", "1h");
+    for (const [key, cost] of [
+      ["ann", 4],
+      ["ann", 3],
+      ["ann", 1],
+      ["bob", 1],
+    ] as const) {
+      await limiter[method]("test", key, { cost });
+    }
+    expect(recorder.events.map(({ reason }) => reason)).toEqual(["too-large", undefined, "limit", "blocked"]);
+  });
+
+  it("learns how long a call has waited", async () => {
+    const recorder = createRecorder();
+    const limiter = createLimiter({ plugins: [recorder], env: createCoreClient([]).bindings });
+    await limiter.reserve("test", "ann", { cost: 3 });
+    await limiter.reserve("test", "ann", { wait: "50ms" });
+    expect(recorder.events[1]?.waitedMs).toBeGreaterThan(0);
   });
 
   it.each<[string, (plugins: Observer[]) => App]>([

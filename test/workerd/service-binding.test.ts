@@ -86,7 +86,13 @@ describe("the service binding", () => {
 
   it("counts calls, and rejects a cost above the remaining quota", async () => {
     const key = newKey();
-    expect(await limiter.limit({ rule: "login", key })).toEqual(ONE_USED);
+    expect(await limiter.limit({ rule: "login", key })).toEqual({
+      ...ONE_USED,
+      headers: {
+        RateLimit: expect.stringMatching(/^"login";r=19;/),
+        "RateLimit-Policy": '"login";q=20;w=60',
+      },
+    });
     expect(await limiter.limit({ rule: "login", key, cost: 18 })).toMatchObject({
       success: true,
       source: "owner",

@@ -3,9 +3,9 @@
  * renewed and settled as those of a middleware are (`../http/settle.ts`).
  */
 import { RequestContext } from "../http/request-context.ts";
+import { completeResult } from "../http/response.ts";
 import { settleAttempt, settleUnknownOutcome, trackReservations } from "../http/settle.ts";
 import { limit } from "../operations/operations.ts";
-import type { LimitResult } from "../operations/result-types.ts";
 import { type CallSession, countAsOrdinary } from "./arguments.ts";
 import type { DecidedAttempt } from "./attempt.ts";
 import type { Engine } from "./engine.ts";
@@ -16,9 +16,6 @@ export interface LocalAttempt extends DecidedAttempt {
   /** Charges the reserved costs, because the outcome will never be known. It does nothing after `settle`. */
   readonly abandon?: () => void;
 }
-
-const withoutReservations = (result: LimitResult): LocalAttempt =>
-  result.success ? {} : { rejection: result };
 
 export async function decideAttempt(
   engine: Engine,
@@ -33,9 +30,13 @@ export async function decideAttempt(
       countAsOrdinary(session, call);
     }
 
-    const { result, decision } = await limit({ ...session, isAttempt: true }, calls);
-    if (!result.success || decision?.reservedCharges === undefined) {
-      return withoutReservations(result);
+    const outcome = await limit({ ...session, isAttempt: true }, calls);
+    const { result, decision } = outcome;
+    if (!result.success) {
+      return { rejection: completeResult(outcome, session) };
+    }
+    if (decision?.reservedCharges === undefined) {
+      return {};
     }
 
     // Only the request's signal is read, so an attempt without a client gets one that is never aborted.

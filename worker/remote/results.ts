@@ -58,6 +58,8 @@ export interface LimitDecision {
   readonly retryAfter: number;
   /** For a rejected request: why it was rejected. */
   readonly reason?: RejectionReason;
+  /** Only under a `limit` of 0: set if the client is refused for another cause than its lack of quota, such as the `deny` list. */
+  readonly forbidden?: true;
   /**
    * What made the decision: the isolate (`"local"`), the key's Durable Object (`"owner"`), or the rule's `on_failure`
    * because the Durable Object was unreachable (`"fallback"`).
@@ -65,6 +67,8 @@ export interface LimitDecision {
   readonly source: "local" | "owner" | "fallback";
   /** The quota under each rule that reports one. */
   readonly quotas: readonly RuleQuota[];
+  /** The quota headers that a middleware would send, if any. `toHeaders` and `toResponse` read them. */
+  readonly headers?: Readonly<Record<string, string>>;
   /** Set if the request reserved its cost. Pass it to `settle`. */
   readonly receipt?: string;
   /** A caller that retries with this ticket within a minute keeps its position in the queue. */

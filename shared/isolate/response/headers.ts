@@ -18,8 +18,8 @@ type Policy = Pick<
   Partial<Pick<Rule, "burst">>;
 
 /** Returns the policy name that clients see. Names are unique in a deployment, regardless of case. */
-export const getPolicyName = ({ name, displayName = name }: Pick<Rule, "name" | "displayName">): string =>
-  displayName;
+export const getPolicyName = (rule: Pick<Rule, "name" | "displayName" | "baseRuleName">): string =>
+  rule.displayName ?? rule.baseRuleName ?? rule.name;
 
 /**
  * One client's limit under a rule. It can differ from the rule's limit, for example after a manual override.
@@ -61,8 +61,8 @@ const formatPolicyItem = (rule: Policy, limit: number, now: EpochMs): string =>
   }`;
 
 /** In whole seconds, rounded up. */
-const getWindowSeconds = ({ window, calendar }: Policy, now: EpochMs): number =>
-  Math.ceil((calendar === undefined ? window : getCalendarAlignment(calendar, now).lengthMs) / 1000);
+const getWindowSeconds = (rule: Policy, now: EpochMs, calendar = rule.calendar): number =>
+  Math.ceil((calendar === undefined ? rule.window : getCalendarAlignment(calendar, now).lengthMs) / 1000);
 
 /**
  * Formats the `RateLimit-Policy` header, `"login";q=20;w=60`, with one item per rule. Windows are in whole
@@ -206,7 +206,7 @@ export function buildOlderDraftHeaders(
   const limit = getReportedLimit(lowest);
   const [remaining, reset] = [formatRemaining(lowest), `${getReportedSeconds(lowest, now)}`];
   return {
-    "RateLimit-Policy": `${lowest.limit};w=${getWindowSeconds(lowest.rule, now)}`,
+    "RateLimit-Policy": `${lowest.limit};w=${getWindowSeconds(lowest.rule, now, lowest.calendar)}`,
     ...(isDraft6
       ? { "RateLimit-Limit": `${limit}`, "RateLimit-Remaining": remaining, "RateLimit-Reset": reset }
       : { RateLimit: `limit=${limit}, remaining=${remaining}, reset=${reset}` }),

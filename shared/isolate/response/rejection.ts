@@ -27,12 +27,16 @@ export function getRejectionStatus(isUnavailable: boolean, isRefused: boolean, s
   return isRefused && status === 429 ? 403 : status;
 }
 
+export const buildRejectionHeaders = (contentType: string): Record<string, string> => ({
+  "Content-Type": contentType,
+  "Cache-Control": "no-store",
+});
+
 /** @param retrySeconds `undefined` if waiting does not help */
-export function buildRejectionHeaders(
-  contentType: string,
+export function addRetryHeaders(
+  headers: Record<string, string>,
   retrySeconds: number | undefined,
 ): Record<string, string> {
-  const headers: Record<string, string> = { "Content-Type": contentType, "Cache-Control": "no-store" };
   if (retrySeconds === undefined) {
     return headers;
   }
@@ -58,17 +62,22 @@ export const buildUnavailableBody = (detail: string): string =>
 /** The body of a 403: the client is on the rule's `deny` list. */
 export const buildForbiddenBody = (detail: string): string => buildProblemBody("Forbidden", 403, detail);
 
-/** The body of a 411: a rule limits uploaded bytes, and the request does not state its length. */
-export const buildLengthRequiredBody = (): string =>
-  buildProblemBody(
-    "Length Required",
-    411,
-    "Uploads are limited by their size. Send a Content-Length header.",
-  );
+/** An upload that a rule for bytes never allows. */
+export interface RejectedUpload {
+  /** 411 if the request does not state its length, and 413 if that is above `max`. */
+  readonly status: 411 | 413;
+  /** The rule's `cost.max`, in bytes. */
+  readonly max: number;
+}
 
-/** The body of a 413: a rule limits uploaded bytes, and the request has more than its `cost.max`. */
-export const buildContentTooLargeBody = (max: number): string =>
-  buildProblemBody("Content Too Large", 413, `An upload can have at most ${max} bytes.`);
+export const buildUploadBody = ({ status, max }: RejectedUpload): string =>
+  status === 411
+    ? buildProblemBody(
+        "Length Required",
+        411,
+        "Uploads are limited by their size. Send a Content-Length header.",
+      )
+    : buildProblemBody("Content Too Large", 413, `An upload can have at most ${max} bytes.`);
 
 /** @param policy the name of the rule that rejected the request */
 export const buildQuotaExceededBody = (policy: string, detail: string, status = 429): string =>

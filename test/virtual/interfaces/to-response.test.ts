@@ -1,6 +1,7 @@
-/** `toResponse` rejects a client as the middleware does. */
+/** `toResponse` and `toHeaders` respond to a client as the middleware does. */
 import { describe, expect, it } from "vitest";
 import type { Limiter, RejectionReason } from "../../../presets/library.ts";
+import { HEADER_STYLES } from "../../../shared/rules/variables/variables.ts";
 import { SETUPS, setUpLimiter } from "../support/attempts.ts";
 import { deploy, type Rules, SECOND } from "../support/deployment.ts";
 
@@ -52,7 +53,10 @@ async function describeResponse(response: Response): Promise<object> {
   return {
     status,
     hasWait: wait !== null,
-    headers: ["X-Should-Retry", "Content-Type", "Cache-Control"].map((name) => headers.get(name)),
+    headers: ["X-Should-Retry", "Content-Type", "Cache-Control", "RateLimit-Policy"].map((name) =>
+      headers.get(name),
+    ),
+    quota: headers.get("RateLimit")?.replace(wait === null ? /;t=\d+/ : `;t=${wait}`, ""),
     body: { ...body, detail: typeof detail },
   };
 }
@@ -96,6 +100,61 @@ describe.each(SETUPS)("%s", (setup) => {
   });
 });
 
+describe("toHeaders", () => {
+  it.each(HEADER_STYLES)("has a middleware's headers in the style %s", async (style) => {
+    const site = await deploy({
+      rules: { api: { match: false, limit: 10, window: "month" } },
+      start: "2027-02-10",
+      worker: ({ createLimiter, rules }) => ({ limiter: createLimiter({ rules, headers: style }) }),
+    });
+    const isolate = site.startIsolate();
+    const { limiter, onecount } = isolate;
+    // This period is not as long as the calendar month.
+    const anchor = "2020-01-15";
+    const pick = (headers: HeadersInit) =>
+      [...new Headers(headers)]
+        .filter(([name]) => /ratelimit/.test(name))
+        .map(([name, value]) => [name, value.replace(/\d{2}(?=$)/, "")]);
+
+    for (const cost of [1, 6]) {
+      const { headers } = await isolate.run((worker, ctx) =>
+        worker.limiter
+          .protect(() => new Response("ok"), "api", {
+            key: () => `m${cost}`,
+            cost: () => cost,
+            anchor: () => anchor,
+          })
+          .fetch(isolate.createRequest() as never, isolate.env as never, ctx),
+      );
+      const results = [
+        await limiter.limit("api", `a${cost}`, { cost, anchor }),
+        await limiter.peek("api", `a${cost}`),
+        await limiter.reserve("api", `b${cost}`, { cost, anchor }),
+        await limiter.reserveAll({ api: { key: `c${cost}`, cost, anchor } }),
+        await limiter.charge("api", `d${cost}`, cost, { anchor }),
+      ];
+
+      const isSent = style !== "none" && (style !== "near" || cost > 5);
+      expect(pick(headers).length > 0).toBe(isSent);
+      for (const result of results) {
+        // A copy, such as the result of a Workflow step, works too.
+        expect(pick(onecount.toHeaders(JSON.parse(JSON.stringify(result))))).toEqual(pick(headers));
+      }
+    }
+  });
+
+  it("describes the window of the call, and each of several rules", async () => {
+    const rule = { match: false, limit: 1, window: "1m" } as const;
+    const site = await deploy({ rules: { api: rule, team: { ...rule, limit: 5 } } });
+    const { limiter, onecount } = site.startIsolate();
+    const getPolicy = (result: never) => onecount.toHeaders(result)["RateLimit-Policy"];
+    expect(getPolicy((await limiter.limit("api", "ann", { window: "10s" })) as never)).toBe('"api";q=1;w=10');
+    expect(getPolicy((await limiter.limitAll({ api: "ann", team: "a" })) as never)).toBe(
+      '"api";q=1;w=60, "team";q=5;w=60',
+    );
+  });
+});
+
 it("throws for anything but a rejection", async () => {
   const site = await deploy({ rules: { api: { match: false, limit: 3, window: "1m" } } });
   const { limiter, onecount } = site.startIsolate();
@@ -105,5 +164,6 @@ it("throws for anything but a rejection", async () => {
   );
   for (const value of [undefined, { rejection: allowed }]) {
     expect(() => onecount.toResponse(value as never)).toThrow("expected a rejected result");
+    expect(() => onecount.toHeaders(value as never)).toThrow("toHeaders: expected a result");
   }
 });

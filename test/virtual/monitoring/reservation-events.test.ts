@@ -44,6 +44,13 @@ it("reports each reservation once, like a call of limit, and bans no client", as
       quotas: [{ limit: 10, remaining }],
     })),
   );
+  expect(
+    events.map(({ reason, waitedMs = Number.NaN }) => [reason, Math.round(waitedMs / 1_000)]).slice(2),
+  ).toEqual([
+    [undefined, 0],
+    ["limit", 10],
+    ["limit", 1],
+  ]);
   const samples = (await (await fetchApi("/metrics")).text()).matchAll(
     /^onecount_decisions_total\S*rule="api"\S* (\d+)/gm,
   );

@@ -6,7 +6,6 @@
 import { describeFault } from "../../../shared/fault.ts";
 import type { AuditEvent } from "../../../shared/isolate/claims/sample-buffer.ts";
 import type { ClientStore } from "../../../shared/isolate/clients/clients.ts";
-import type { Decision } from "../../../shared/isolate/decision.ts";
 import type { Meter } from "../../../shared/isolate/request-decider.ts";
 import { toRecordedCost } from "../../../shared/rules/costs/cost.ts";
 import type { CountedRequest } from "../../../shared/rules/keys/request-key.ts";
@@ -15,6 +14,8 @@ import type { EpochMs } from "../../../shared/time.ts";
 import { showLimit, showRemaining } from "../../../shared/unlimited.ts";
 import type { OutboxChannel } from "../hub/outbox.ts";
 import { writeLog } from "../log.ts";
+import type { CallDecision } from "../owners/owner-question.ts";
+import { getRejectionReason } from "../owners/verdict.ts";
 import type { WaitUntilContext } from "../owners/wait-until.ts";
 import type { DecisionEvent, Observer } from "./plugin.ts";
 import type {
@@ -33,6 +34,13 @@ export interface LimiterPlugins {
   readonly bindings?: object;
   /** Records usage in place of the usage plug-in. */
   readonly meter?: Meter | undefined;
+}
+
+interface DecidedRequest {
+  readonly set: RuleSet;
+  readonly parsedRequest: CountedRequest;
+  readonly arrivedAt: EpochMs;
+  readonly ctx: WaitUntilContext;
 }
 
 interface AttachedPlugin {
@@ -76,25 +84,20 @@ export class PluginRunner {
   }
 
   /** Called for every decision. It allocates nothing unless the application has observers. */
-  onDecision(
-    decision: Decision,
-    set: RuleSet,
-    request: CountedRequest,
-    now: EpochMs,
-    ctx: WaitUntilContext,
-  ): void {
+  onDecision(decision: CallDecision, request: DecidedRequest, now: EpochMs): void {
+    const { set, parsedRequest } = request;
     const listeners = this.#decisionListeners;
     for (let index = 0; index < listeners.length; index++) {
       const { name, hooks } = listeners[index] as AttachedPlugin;
       try {
-        hooks.onDecision?.(decision, set, request, now);
+        hooks.onDecision?.(decision, set, parsedRequest, now);
       } catch (error) {
         this.#logFault(name, error);
       }
     }
 
     if (this.#observers.length > 0) {
-      this.#notifyObservers(decision, request, now, ctx);
+      this.#notifyObservers(decision, request, now);
     }
   }
 
@@ -126,11 +129,11 @@ export class PluginRunner {
    * Observers run in a later microtask. One that calls the limiter itself would otherwise overwrite the
    * current request.
    */
-  #notifyObservers(decision: Decision, request: CountedRequest, now: EpochMs, ctx: WaitUntilContext): void {
+  #notifyObservers(decision: CallDecision, request: DecidedRequest, now: EpochMs): void {
     try {
       const copied = Promise.resolve(buildDecisionEvent(this.#clients, decision, request, now));
       for (const observer of this.#observers) {
-        ctx.waitUntil(
+        request.ctx.waitUntil(
           copied
             .then((event) => observer.onDecision(event, this.#observerEnv))
             .catch((error: unknown) => this.#logFault(observer.name, error)),
@@ -195,15 +198,18 @@ const UNKNOWN_USER = {};
 
 function buildDecisionEvent(
   { rules, hashers, pop }: ClientStore,
-  { rule, admitted, how, quotas, reservedCharges }: Decision,
-  request: CountedRequest,
+  decision: CallDecision,
+  { parsedRequest: request, arrivedAt }: DecidedRequest,
   now: EpochMs,
 ): DecisionEvent {
+  const { rule, admitted, how, quotas, reservedCharges, verdict } = decision;
   const ruleIndex = rules.indexOf(rule);
   const attributes = request.attributes;
   const reserved = reservedCharges?.find(({ part }) => part.index === ruleIndex)?.part.cost;
   return Object.freeze({
     allowed: admitted,
+    reason: (!admitted && verdict?.reason) || getRejectionReason(decision),
+    waitedMs: now - arrivedAt,
     rule: rule.name,
     keyHash: hashers[ruleIndex]?.hash(request.getKey(ruleIndex)) ?? "",
     cost: toRecordedCost(rule, reserved ?? request.getCost(ruleIndex)),

@@ -1,5 +1,6 @@
 /** The public types of the option `plugins`. The hooks of the package's own plug-ins are in `plugin-hooks.ts`. */
 import type { DecisionSource } from "../../../shared/isolate/decision-source.ts";
+import type { RejectionReason } from "../rejection-reason.ts";
 
 /** A client's quota under one rule, after the request. */
 export interface ObservedQuota {
@@ -16,6 +17,10 @@ export interface ObservedQuota {
 export interface DecisionEvent {
   /** True if the request was allowed. */
   readonly allowed: boolean;
+  /** Why the request was rejected, as in a result. It is `undefined` if the request was allowed. */
+  readonly reason?: RejectionReason | undefined;
+  /** How many milliseconds the request has waited for Durable Objects and in queues. It is 0 for a local decision. */
+  readonly waitedMs?: number;
   /** The name of the rule that rejected the request, else of the rule whose owner was asked, else of the first rule. */
   readonly rule: string;
   /** The hash of the client's key under that rule, as 32 hex digits. The HTTP API accepts it with `by=hash`. */
@@ -47,7 +52,7 @@ export interface DecisionEvent {
  * const logRejections: Observer = {
  *   name: "log-rejections",
  *   onDecision(event) {
- *     if (!event.allowed) console.log(event.rule, event.keyHash);
+ *     if (!event.allowed) console.log(event.rule, event.keyHash, event.reason);
  *   },
  * };
  * export default createLimiter({ plugins: [logRejections] }).protect(handler);

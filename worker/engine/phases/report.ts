@@ -24,7 +24,7 @@ export function reportDecision(
   decision: Decision,
   now: EpochMs,
 ): Decision {
-  const { set, parsedRequest, ctx, question } = request;
+  const { parsedRequest, ctx, question } = request;
   const limiter = deps.limiter;
   if (decision.isUnreported) {
     reportUnmatched(deps, request);
@@ -51,7 +51,7 @@ export function reportDecision(
   }
 
   deps.degradedLog.recordDecision(decision, parsedRequest, now);
-  deps.plugins.onDecision(decision, set, parsedRequest, now, ctx);
+  deps.plugins.onDecision(decision, request, now);
   drainSamples(deps, ctx);
   limiter.flushOutbox(now, ctx);
   return decision;

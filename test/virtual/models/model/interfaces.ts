@@ -301,6 +301,11 @@ function describeResult(call: Call, decision: Decision, observed: Observed) {
     reason,
     source: mayBeLocal ? oneOf("owner", "local") : "owner",
     quotas: [quota],
+    // Whether they are sent depends on the remaining quota. `to-response.test.ts` compares them with a middleware's.
+    headers: new Accepted("no headers, or a policy with the client's limit", (value) => {
+      const policy = (value as Record<string, string> | undefined)?.["RateLimit-Policy"];
+      return policy === undefined || policy.startsWith(`"${rule}";q=${limit};`);
+    }),
     receipt: operation.kind === "reserve" && success ? anyOfType("string") : undefined,
   };
 }
