@@ -102,7 +102,7 @@ it.each(["/items/a", "/batch"])("limits the calls that %s makes to its own route
   expect(await getJson(path, { method: "POST" })).toBe(3);
 });
 
-it("frees a slot that is settled in a WebSocket's close listener", async () => {
+it("frees the slot of a WebSocket that closes", async () => {
   for (let index = 0; index < 8; index += 1) {
     await openAndClose("/recipe", "203.0.113.1");
   }

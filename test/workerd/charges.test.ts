@@ -40,6 +40,21 @@ it("a repeated reservation gets the first receipt, until a cancellation frees it
   expect(await reserve()).toMatchObject({ success: true, duplicate: true, receipt: first.receipt, used: 2 });
 });
 
+it("reserveAll asks all owners at once, and one of several parallel callers gets the last units", async () => {
+  const rule = { limit: 1, window: "30d", deadline: "10s" } as const;
+  const limiter = createLimiter({
+    env: { ...env, RULES: undefined, KEY_SECRET: crypto.randomUUID() },
+    rules: { first: rule, second: rule },
+  });
+  const reserve = () => limiter.reserveAll({ first: "ann", second: "ann" });
+  const results = await Promise.all([reserve(), reserve(), reserve()]);
+  expect(results.filter(({ success }) => success)).toHaveLength(1);
+
+  // The second owner has seen a call that the first one rejects, and holds nothing for it.
+  expect(await limiter.reserveAll({ first: "ann", second: "bob" })).toMatchObject({ success: false, rule: "first" });
+  expect(await limiter.reserve("second", "bob")).toMatchObject({ success: true });
+});
+
 it("a refund that changes nothing says so", async () => {
   expect((await create({}).refund("api", "ann")).warning).toMatch(/^nothing was refunded/);
 });

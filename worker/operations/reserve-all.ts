@@ -1,16 +1,34 @@
-/** Reserves quota under several rules, all or nothing. */
+/**
+ * Reserves quota under several rules, all or nothing.
+ *
+ * Two callers can each hold what the other needs. The rules therefore have one order: a caller releases what it holds under
+ * the later rules before it waits, so the one that has got furthest succeeds.
+ */
 
-import { SLOT_HOLD_MAX } from "../../shared/protocol/commands.ts";
+import { CONTENTION_MAX, SLOT_HOLD_MAX } from "../../shared/protocol/commands.ts";
 import { DEFAULT_HOLD_MS } from "../engine/owners/acquire.ts";
 import { forbidRepeat } from "../engine/owners/command.ts";
 import { type Call, resolveRequest, type Scope, shareCredentials } from "./call.ts";
+import type { Counter } from "./counter.ts";
 import { type CallOutcome, combineOutcomes } from "./outcome.ts";
 import { type QueueOptions, reserve, settle } from "./reservations.ts";
 
-/**
- * Reserves under one rule after the other, and releases what it holds if a rule rejects the call. The outcome of a
- * rejection describes only that rule.
- */
+/** One rule's share of the call. */
+interface Part {
+  readonly call: Call;
+  readonly counter: Counter;
+  /** The reservation, while it is held. */
+  held?: CallOutcome | undefined;
+}
+
+/** An owner says "retry in a second" if the cost fits without the open reservations. Its clock may be ahead. */
+const CONTESTED_RETRY_SECONDS = 2;
+
+/** True if the quota may be held by a caller that another rule has just rejected. */
+const isContested = ({ result: { retryAfter }, account }: CallOutcome): boolean =>
+  account !== undefined && !account.turn?.isFinal && retryAfter > 0 && retryAfter <= CONTESTED_RETRY_SECONDS;
+
+/** Releases what it holds if a rule rejects the call. The outcome of a rejection describes only the first such rule. */
 export async function reserveAll(
   scope: Scope,
   calls: readonly Call[],
@@ -18,59 +36,84 @@ export async function reserveAll(
 ): Promise<CallOutcome> {
   shareCredentials(scope, calls);
 
-  // All callers use the same order. Otherwise two of them could each hold what the other needs, and both be rejected.
   // Concurrency limits come last, so that no slot is idle while its caller waits for quota.
-  const parts = calls
-    .map((call) => ({ call, rule: resolveRequest(scope, call)[0].rule }))
-    .sort(
-      (a, b) =>
-        Number(a.rule.atOnce === true) - Number(b.rule.atOnce === true) ||
-        (a.rule.name < b.rule.name ? -1 : 1),
-    );
+  const named = calls.map((call): Part => ({ call, counter: resolveRequest(scope, call)[0] }));
+  const parts = named.toSorted(
+    ({ counter: a }, { counter: b }) =>
+      Number(a.rule.atOnce === true) - Number(b.rule.atOnce === true) || (a.rule.name < b.rule.name ? -1 : 1),
+  );
 
-  const until = Date.now() + waitMs;
-  const held = new Map<Call, CallOutcome>();
-  const release = (keepsEarlier = false): Promise<unknown> => {
-    const releasing = Promise.all(
-      Array.from(
-        held.values(),
-        ({ receipt, duplicate }) => (keepsEarlier && duplicate) || settle(scope, receipt as string, 0),
-      ),
-    );
-    scope.background.waitUntil(releasing.catch(() => {}));
-    return forbidRepeat(releasing, "the cost could be charged twice");
-  };
-
-  for (const [index, { call, rule }] of parts.entries()) {
-    const remainingMs = Math.max(0, Math.ceil(until - Date.now()));
+  async function take(part: Part, remainingMs = 0): Promise<CallOutcome> {
+    const { rule } = part.counter;
     // A reservation must not expire while its caller waits under the later rules.
     const ownHoldMs = holdMs ?? (rule.atOnce ? rule.window : DEFAULT_HOLD_MS);
-    const isExtended = remainingMs > 0 && index < parts.length - 1;
-    const options = {
+    const extraMs = part === parts.at(-1) ? 0 : remainingMs;
+    const outcome = await reserve(scope, part.call, {
       waitMs: remainingMs,
-      holdMs: isExtended ? Math.max(ownHoldMs, Math.min(SLOT_HOLD_MAX, ownHoldMs + remainingMs)) : ownHoldMs,
-      leavesQueue: true,
+      holdMs: Math.max(ownHoldMs, Math.min(SLOT_HOLD_MAX, ownHoldMs + extraMs)),
       idempotencyKey,
-    };
-
-    const outcome = await reserve(scope, call, options).catch(async (error: unknown) => {
-      await release(true).catch(() => {});
-      throw error;
+      isPart: true,
     });
-    if (outcome.receipt === undefined) {
-      await release();
-      return outcome;
-    }
-    held.set(call, outcome);
+    part.held = outcome.receipt === undefined ? undefined : outcome;
+    return outcome;
   }
 
-  const outcomes = calls.map((call) => held.get(call) as CallOutcome);
-  const receipt = calls.map((call) => `${call.rule}:${held.get(call)?.receipt}`).join();
-  // A settlement of 0 has freed the key under its own rule only.
-  const isSettled = outcomes.some(({ account }) => account?.turn?.state === "settled");
-  if (isSettled) {
-    await release(true);
+  /** @param keepsEarlier true to keep what an earlier call with the same idempotency key has reserved */
+  function release(released: readonly Part[], keepsEarlier: boolean): Promise<unknown> {
+    const cancel = (part: Part): Promise<boolean> => {
+      const receipt = part.held?.receipt as string;
+      part.held = undefined;
+      return settle(scope, receipt, 0);
+    };
+    const releasing = Promise.all(released.filter(({ held }) => held && !(keepsEarlier && held.duplicate)).map(cancel));
+    scope.background.waitUntil(releasing.catch(() => {}));
+    return forbidRepeat(releasing, "the cost could be charged twice");
   }
-  const duplicate = isSettled || [...held.values()][0]?.duplicate;
-  return { ...combineOutcomes(outcomes), receipt, duplicate };
+
+  /** Returns the first rejection. Without a wait, it asks all owners at once. */
+  async function takeAll(open: readonly Part[]): Promise<readonly [Part, CallOutcome] | undefined> {
+    const until = Date.now() + waitMs;
+    const attempts = waitMs > 0 ? [] : open.map((part) => take(part));
+    await Promise.allSettled(attempts);
+
+    for (const [index, part] of open.entries()) {
+      const outcome = await (attempts[index] ?? take(part, Math.max(0, Math.ceil(until - Date.now()))));
+      if (part.held) {
+        continue;
+      }
+      if (waitMs > 0 || part === parts[0] || !isContested(outcome)) {
+        return [part, outcome];
+      }
+
+      const later = open.slice(index + 1);
+      await release(later, true);
+      await take(part, CONTENTION_MAX);
+      return part.held ? takeAll(later) : [part, outcome];
+    }
+    return undefined;
+  }
+
+  const rejection = await takeAll(parts).catch(async (error: unknown) => {
+    await release(parts, true).catch(() => {});
+    throw error;
+  });
+
+  // The job may be done although a rule has forgotten its idempotency key, because its cost there was 0.
+  const settled = parts.find(({ held }) => held?.account?.turn?.state === "settled")?.held;
+  if (settled || rejection) {
+    await release(parts, settled !== undefined);
+  }
+  if (rejection && !settled) {
+    const [{ counter }, outcome] = rejection;
+    if (counter.rule.usage && outcome.result.source === "owner") {
+      counter.recordUsage(scope.background, false);
+    }
+    return outcome;
+  }
+
+  return {
+    ...combineOutcomes(named.flatMap(({ held }) => held ?? [])),
+    receipt: named.map(({ call, held = settled }) => `${call.rule}:${held?.receipt}`).join(),
+    duplicate: (settled ?? parts[0]?.held)?.duplicate,
+  };
 }

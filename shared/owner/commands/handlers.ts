@@ -22,7 +22,7 @@ import { applyBan, applyOverride, forgetClient, liftBans, resetAccount } from ".
 import { applyTransferStep } from "../credits/transfer.ts";
 import { deleteNote } from "../entries/notes.ts";
 import { isBlank } from "../leases/first-write.ts";
-import { acquireSlot, type QueueOutcome, refundLostSlot, settleSlot } from "../queue/queue-commands.ts";
+import { acquireSlot, type QueueOutcome, refundLostSlot, renewSlot, settleSlot } from "../queue/queue-commands.ts";
 import { noteAnchor } from "../quota/anchor.ts";
 import { adoptRuleChange } from "../quota/change.ts";
 import { expireOverdue } from "../quota/charges.ts";
@@ -110,6 +110,13 @@ export function handleAcquire(
     now,
   );
 }
+
+export const handleRenew = (
+  account: Account,
+  _: Command,
+  action: ActionByKind<"renew">,
+  now: EpochMs,
+): CommandOutcome => replyWithSlot(account, renewSlot(account, action, now), false, now);
 
 export function handleSettle(
   account: Account,

@@ -184,6 +184,7 @@ const COMMANDS: { readonly [Name in keyof Actions]: CommandTraits<Actions[Name]>
   acquire: { ...ACQUIRE, account: "prefers" },
   // The idempotency key may be wherever the account is.
   "acquire-once": ACQUIRE,
+  renew: { ...ACQUIRE, handle: handlers.handleRenew },
   settle: {
     ...CHANGE,
     handle: handlers.handleSettle,

@@ -5,12 +5,12 @@
 
 import { ALGORITHMS } from "../../algorithms/table.ts";
 import type { QueueSlotResult } from "../../protocol/command-result.ts";
-import type { ActionByKind } from "../../protocol/commands.ts";
+import { type ActionByKind, CONTENTION_MAX } from "../../protocol/commands.ts";
 import { REVOKE_TIMEOUT, type StatedLimit } from "../../protocol/messages.ts";
 import { getCapacity } from "../../rules/bounds/capacity.ts";
 import { getDefaultHold } from "../../rules/costs/default-hold.ts";
 import { LIMIT_MAX } from "../../rules/parsing/rule-schema.ts";
-import { after, type DurationMs, durationMs, type EpochMs, earlier, later, NEVER } from "../../time.ts";
+import { after, between, type DurationMs, durationMs, type EpochMs, earlier, later, NEVER } from "../../time.ts";
 import { type Account, getBannedUntil } from "../account.ts";
 import { addFigures, notePrepaid } from "../billing/payments.ts";
 import { sumLots } from "../credits/balance.ts";
@@ -18,7 +18,7 @@ import { chargeCredits, isSpendingCreditsEarly, refundCredits } from "../credits
 import { contains } from "../credits/holds.ts";
 import { holdCredits } from "../credits/reservations.ts";
 import { createQuotaProbe } from "../leases/grant.ts";
-import { type AccountStep, servePending } from "../leases/lease-requests.ts";
+import { type AccountStep, EMPTY_STEP, servePending } from "../leases/lease-requests.ts";
 import { advanceAccount, chargeAccount, chargeSlots, rechargeDebt } from "../quota/charges.ts";
 import {
   computeDefaultHold,
@@ -32,7 +32,7 @@ import {
 } from "../quota/quota.ts";
 import { noteAllowedCost } from "../quota/warning.ts";
 import { reduceCharge, takeExpiredSlot } from "./expired-slots.ts";
-import { getChargeTime, type QueueSlot } from "./slot-queue.ts";
+import { getChargeTime, QUEUE_SLOTS_MAX, type QueueSlot } from "./slot-queue.ts";
 
 export interface QueueOutcome {
   readonly step: AccountStep;
@@ -120,9 +120,10 @@ export function acquireSlot(
   const isRejected = !isWaiting && getBannedUntil(account) <= now;
   const rejectedCosts = [...(step.rejectedCosts ?? []), ...(isRejected ? [cost] : [])];
   const retryAt = keepsWaiting || isQueueFull ? probe.fitsAt(cost) : findFitAfterRelease(account, cost, now);
+  const finality = action.isPart && { isFinal: queue.all.every(({ heldAt }) => after(heldAt, CONTENTION_MAX) <= now) };
   return {
     step: { ...step, store: step.store || (isNew && isWaiting), rejectedCosts },
-    slotResult: { state: isWaiting ? "waits" : "none", retryAt: getRetryTime(account, cost, retryAt, now) },
+    slotResult: { state: isWaiting ? "waits" : "none", retryAt: getRetryTime(account, cost, retryAt, now), ...finality },
   };
 }
 
@@ -203,6 +204,25 @@ function confirmSlot(account: Account, slot: QueueSlot, now: EpochMs): void {
   if (isSpendingCreditsEarly(account, now)) {
     account.leases.queue.wakeAt = now;
   }
+}
+
+/** A restored slot may exceed the limit, because its socket is open anyway. */
+export function renewSlot(
+  account: Account,
+  { ticket, holdMs, cost }: ActionByKind<"renew">,
+  now: EpochMs,
+): QueueOutcome {
+  advanceAccount(account, now);
+  const { queue } = account.leases;
+  const slot = queue.find(ticket);
+  if (slot !== undefined) {
+    slot.holdMs = durationMs(Math.max(slot.holdMs, between(slot.heldAt, after(now, holdMs))));
+  } else if (cost !== undefined && queue.all.length < QUEUE_SLOTS_MAX) {
+    queue.all.push({ ticket, cost, holdMs, requestedAt: now, heldAt: now, presentUntil: now, isNotified: true });
+  }
+
+  const isHeld = queue.find(ticket) !== undefined;
+  return { step: { ...EMPTY_STEP, store: isHeld }, slotResult: { state: isHeld ? "held" : "none" } };
 }
 
 export function settleSlot(

@@ -196,6 +196,7 @@ const MANUAL: Readonly<Record<string, Case | Case[]>> = {
     work: "server.accept()",
     // Each rejection would take that long.
     edits: { 'wait: "5s"': "" },
+    embeddedOnly: "A socket cannot be passed to another Worker.",
   },
   "docs/reference/typescript-api.md: TypeScript API": { ...HELLO, rule: "login", allowed: 5 },
   "docs/reference/typescript-api.md: Middleware options": {

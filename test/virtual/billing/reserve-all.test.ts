@@ -123,6 +123,46 @@ it("parallel callers get the whole quota, in whichever order they name the rules
   expect(await getRemaining()).toEqual([0, 0]);
 });
 
+it("of two callers that have each got one of the last units, one succeeds", async () => {
+  const keys = (key: string) => ({ turns: key, jobs: key });
+  for (const key of Array.from({ length: 12 }, (_, index) => `client ${index}`)) {
+    const results = await Promise.all(POPS.map((pop) => at(pop).code("reserveAll", keys(key))));
+    expect(results.filter(({ success }) => success)).toHaveLength(1);
+  }
+});
+
+it("a caller over its own limit takes nothing of a shared one from the others", async () => {
+  await code("limit", "turns", "eve");
+  const reserve = (pop: string, key: string) => at(pop).code("reserveAll", { turns: key, jobs: "shared" });
+  for (const [index, pop] of [...POPS, ...POPS].entries()) {
+    const [, { success, receipt }] = await Promise.all([reserve("LHR", "eve"), reserve(pop, `client ${index}`)]);
+    expect(success).toBe(true);
+    await code("settle", receipt);
+  }
+});
+
+it("asks all owners at once, and a rejection waits for no older reservation", async () => {
+  const site = getSite();
+  const measure = async (): Promise<[boolean, number]> => {
+    const since = site.now;
+    const { success } = await code("reserveAll", { requests: "ann", tokens: "ann", jobs: "ann" });
+    return [success, Math.floor((site.now - since) / (2 * SECOND))];
+  };
+  await code("settle", (await code("reserveAll", { requests: "ann", tokens: "ann", jobs: "ann" })).receipt);
+  site.network.slow({ to: "owner" }, 2 * SECOND);
+  expect(await measure()).toEqual([true, 1]);
+  expect(await measure()).toEqual([false, 2]);
+});
+
+it("records a rejection once, under the first rule that rejects the call", async () => {
+  expect(await code("reserveAll", { tokens: { key: "ann", cost: 2_000 }, requests: { key: "ann", cost: 6 } })).toMatchObject({
+    rule: "requests",
+  });
+  await advance(MINUTE);
+  expect(await code("usage", "requests", "ann")).toMatchObject({ rejected: 6 });
+  expect(await code("usage", "tokens", "ann")).toMatchObject({ rejected: 0 });
+});
+
 it("a wait that is longer than the hold keeps the earlier reservation open, and takes no slot meanwhile", async () => {
   await code("limit", "turns", "ann");
   const waiting = code(

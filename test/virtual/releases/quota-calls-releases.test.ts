@@ -64,6 +64,31 @@ describe.skipIf(PREVIOUS === undefined)("beside version 0.11.0", () => {
     expect(await reserve()).toMatchObject({ duplicate: true, receipt, used: 10 });
   });
 
+  it("its objects refuse the slot of a socket, which they could not renew", async () => {
+    const { site, connect } = await start(undefined, {
+      api,
+      sockets: { algorithm: "concurrent", limit: 1, hold_max: "1h" },
+    });
+    await site.redeployObjects({ source: PREVIOUS });
+    const connection = Object.assign(new EventTarget(), { readyState: 1 });
+    expect(await connect().code("reserve", "sockets", "ann", { connection })).toMatchObject({
+      code: "unavailable",
+    });
+  });
+
+  it("its objects give the last units under two rules to one of several callers", async () => {
+    const rule = { limit: 1, window: "month" } as const;
+    const { site } = await start(undefined, { api, first: rule, second: rule });
+    await site.redeployObjects({ source: PREVIOUS });
+    const isolates = site.startIsolates(4);
+    for (const key of Array.from({ length: 12 }, (_, index) => `client ${index}`)) {
+      const results = await Promise.all(
+        isolates.map(({ limiter }) => limiter.reserveAll({ first: key, second: key })),
+      );
+      expect(results.filter(({ success }) => success)).toHaveLength(1);
+    }
+  });
+
   it("a rollback keeps charges, credits, usage and an unlimited override, and the keys outlast it", async () => {
     const { site, connect } = await start();
     const charge = () => connect().code("charge", "api", "ann", 130, { idempotencyKey: "job" });

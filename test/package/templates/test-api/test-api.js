@@ -311,6 +311,18 @@ it("charges, reserves under two rules, and counts an unlimited override", async 
   expect(await charge()).toMatchObject({ duplicate: false });
 });
 
+it("holds a socket's slot until it closes, and repeats no reservation", async () => {
+  const rooms = createLimiter({ rules: { sockets: { algorithm: "concurrent", limit: 1, hold_max: "1h", deadline: "10s" } } });
+  const connection = Object.assign(new EventTarget(), { readyState: 1 });
+  await rooms.reserve("sockets", "ann", { connection });
+  await advanceTime("5m");
+  const reserve = (wait) => rooms.reserve("sockets", "ann", { wait, idempotencyKey: "job" });
+  expect(await reserve(0)).toMatchObject({ success: false });
+
+  connection.dispatchEvent(new Event("close"));
+  expect([await reserve("10s"), await reserve(0)]).toMatchObject([{ success: true }, { duplicate: true }]);
+});
+
 it("serves the HTTP API", async () => {
   env.ADMIN_TOKEN = TOKEN;
   expect((await callApi("/v1/rules", TOKEN)).status).toBe(200);
