@@ -13,10 +13,7 @@ export interface Heap {
   readonly checks: object;
   /** Returns true if an object has no relevant state. Only its identity is hashed then. */
   isExcluded(object: object): boolean;
-  /**
-   * Returns the fields of an object's class that are restored but not hashed. The objects that they refer to are not
-   * read.
-   */
+  /** Returns the fields of an object's class that are restored but not hashed, with the objects that only they reach. */
   getIgnoredFields(object: object): readonly string[];
   /** Returns the object's map whose order is restored but not hashed, if it has one. */
   getUnorderedMap(object: object): ReadonlyMap<string, unknown> | undefined;
@@ -219,6 +216,8 @@ export class Snapshotter {
   /** The objects that were reached, in order, and the index of each. */
   #reached: object[] = [];
   #indexes = new Map<unknown, number>();
+  /** The values of the ignored fields that have not been read yet. */
+  readonly #ignoredValues: unknown[] = [];
   #times: number[] = [];
   #now = 0;
   #high = 0;
@@ -240,7 +239,18 @@ export class Snapshotter {
     this.#indexes.set(heap, 0).set(heap.checks, -1);
     this.#readFrom(0, false, saved);
     this.#readFrom(this.#reached.push(heap.checks) - 1, true, saved);
-    return new Snapshot((BigInt(this.#high >>> 0) << 32n) | BigInt(this.#low >>> 0), this.#times, saved);
+    const hash = (BigInt(this.#high >>> 0) << 32n) | BigInt(this.#low >>> 0);
+    const times = [...this.#times];
+
+    // Otherwise a list in an ignored field would collect the entries of all orders, and slow down every step.
+    while (this.#ignoredValues.length > 0) {
+      const first = this.#reached.length;
+      for (const value of this.#ignoredValues.splice(0)) {
+        this.#add(value);
+      }
+      this.#readFrom(first, false, saved);
+    }
+    return new Snapshot(hash, times, saved);
   }
 
   /**
@@ -266,6 +276,7 @@ export class Snapshotter {
       const isUnordered = kind === MAP && (isChecker || unordered.includes(object));
       let counted = isUnordered ? this.#sorted(object as Map<unknown, unknown>) : values;
       if (ignored.length > 0) {
+        this.#ignoredValues.push(...ignored.map((index) => values[index]));
         counted = counted.filter((_, index) => !ignored.includes(index));
       }
       this.#mix(number, counted.length);
