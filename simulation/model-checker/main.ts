@@ -6,13 +6,12 @@ import { parseIntegerOption } from "../../cli/terminal/values.ts";
 import { quote } from "../../shared/quote.ts";
 import { getCommitSeed, readCommitHash } from "../simulator/commit-seed.ts";
 import { type Counterexample, formatCounterexample } from "./counterexample.ts";
-import { bundleSearchCode, hashInputs } from "./inputs.ts";
 import { runJobs, type ScriptJob, type ScriptResult } from "./jobs.ts";
 import { load } from "./load.ts";
 import { formatFaults, getFingerprint, readRecord, writeRecord } from "./record.ts";
 import { scheduleWorlds } from "./schedule.ts";
 import { listScripts, type WorldSpec } from "./scripts.ts";
-import { SLOWEST_WORLD, WORLDS } from "./worlds.ts";
+import { WORLDS } from "./worlds.ts";
 
 const HELP = `npm run search [-- options]
 
@@ -22,7 +21,6 @@ invariants at each step. docs/contributing/model-checking.md describes what that
 --world NAME   checks only this world; may be repeated
 --seconds N    stops after this time. Worlds whose behavior has changed since the last --record come first.
                The others follow in a rotation that depends on the commit
---reuse        skips ${SLOWEST_WORLD} if its code and its definition are those of the last --record
 --record       writes the results of the completed worlds to searched.json and docs/contributing/model-checking.md
 --mutants      runs the simulator's mutants, and prints the world that exposes each, or the feature that the model lacks
 --mutant TEXT  runs the mutants whose names contain this text, and prints their counterexamples
@@ -49,7 +47,6 @@ const FLAG = { type: "boolean" } as const;
 const SPEC = {
   world: { ...TEXT, multiple: true },
   seconds: TEXT,
-  reuse: FLAG,
   record: FLAG,
   mutants: FLAG,
   mutant: TEXT,
@@ -78,10 +75,7 @@ void runCli(async () => {
   const chosen = flags.world === undefined ? WORLDS : [...new Set(flags.world)].map(findWorld);
   const seconds =
     flags.seconds === undefined ? undefined : parseIntegerOption("--seconds", flags.seconds, 1, SECONDS_MAX);
-  // The code is read before the search, so that an edit during the search is not recorded as checked.
-  const code = await bundleSearchCode();
-  const needed = flags.reuse ? skipUnchangedSlowest(chosen, code) : chosen;
-  const worlds = seconds === undefined ? needed : await changedFirst(needed);
+  const worlds = seconds === undefined ? chosen : await changedFirst(chosen);
   const { orders, counterexamples, cpuSeconds } = await search(
     worlds,
     startedAt + 1_000 * (seconds ?? Number.POSITIVE_INFINITY),
@@ -94,19 +88,10 @@ void runCli(async () => {
   print(`${orders.size} of ${formatCount(worlds.length, "world")} completed in ${time}.`);
   print(counterexamples[0] === undefined ? "No violation." : `\n${formatCounterexample(counterexamples[0])}`);
   if (flags.record) {
-    await record(orders, code);
+    await record(orders);
   }
   return counterexamples.length === 0 ? 0 : 1;
 });
-
-function skipUnchangedSlowest(worlds: readonly WorldSpec[], code: string): readonly WorldSpec[] {
-  const slowest = findWorld(SLOWEST_WORLD);
-  if (readRecord()[SLOWEST_WORLD]?.inputs !== hashInputs(code, slowest)) {
-    return worlds;
-  }
-  print(`SKIPPED: ${SLOWEST_WORLD} (its inputs have not changed since the last --record)`);
-  return worlds.filter((world) => world !== slowest);
-}
 
 /** Worlds whose fingerprint differs from the record come first. The commit decides which of the others is next. */
 async function changedFirst(worlds: readonly WorldSpec[]): Promise<readonly WorldSpec[]> {
@@ -162,14 +147,14 @@ async function search(worlds: readonly WorldSpec[], until: number): Promise<Outc
   return { orders, counterexamples, cpuSeconds };
 }
 
-async function record(orders: Outcome["orders"], code: string): Promise<void> {
+async function record(orders: Outcome["orders"]): Promise<void> {
   const [World, before] = [await load(), readRecord()];
   const entries = WORLDS.flatMap((world) => {
     const all = orders.get(world);
     const entry =
       all === undefined
         ? before[world.name]
-        : { orders: `${all}`, fingerprint: getFingerprint(World, world), inputs: hashInputs(code, world) };
+        : { orders: `${all}`, fingerprint: getFingerprint(World, world) };
     return entry === undefined ? [] : [[world.name, entry]];
   });
   writeRecord(WORLDS, Object.fromEntries(entries));

@@ -25,9 +25,11 @@ export class InFlightMessages {
   #ended = 0;
   /** How many more messages may be late. */
   #lateLeft: number;
+  readonly #announcementsFirst: boolean;
 
-  constructor(lateMax: number) {
+  constructor(lateMax: number, announcementsFirst: boolean) {
     this.#lateLeft = lateMax;
+    this.#announcementsFirst = announcementsFirst;
   }
 
   get isEmpty(): boolean {
@@ -61,8 +63,15 @@ export class InFlightMessages {
 
   /** Calls `add` with each event that is possible for each message. */
   listEvents(add: (action: Action, of: number, touches: number) => void): void {
+    const mustOthersWait =
+      this.#announcementsFirst && this.#messages.some(({ kind }) => kind === "announcement");
+
     this.#messages.forEach((message, at) => {
       const { kind, from, to } = message;
+      if (mustOthersWait && kind !== "announcement") {
+        return;
+      }
+
       const number = this.#getId(message, at);
       add("arrive", number, 1 << to);
       add("lose", number, 1 << to);

@@ -82,7 +82,7 @@ export class ModelWorld extends World {
     this.#script = script;
     const { late = 0, ...left } = script.faults;
     this.#left = left;
-    this.#messages = new InFlightMessages(late);
+    this.#messages = new InFlightMessages(late, script.announcementsFirst === true);
     this.#timeline = new Timeline(script, rules, scheduler, this.#messages);
     this.isolates = places.map((_, place) => this.#createIsolate(place + 1, place));
     rules.forEach((rule, index) => {

@@ -22,8 +22,6 @@ export interface Recorded {
   /** A decimal string, because JSON has no big integers. */
   readonly orders: string;
   readonly fingerprint: string;
-  /** See `hashInputs`. A world without it counts as changed. */
-  readonly inputs?: string;
 }
 
 /** By the name of the world. */

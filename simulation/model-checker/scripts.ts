@@ -12,6 +12,8 @@ interface Setting {
   readonly pauses: number;
   /** Whether the client is too slow for leases, so that an exact rule decides each request in one call. Otherwise it always asks for one. */
   readonly slow?: boolean;
+  /** Whether announcements arrive before all other messages. Otherwise messages arrive in any order. */
+  readonly announcementsFirst?: boolean;
   /** Whether the clock also stops 1 ms before each relevant time. */
   readonly edges?: boolean;
   /**

@@ -37,9 +37,6 @@ const world = (
   more: Partial<WorldSpec> = {},
 ): WorldSpec => ({ name, about, isolates, requests, pauses, rules, faults: {}, ...more });
 
-/** This world takes longer than all others together. */
-export const SLOWEST_WORLD = "slow-two-rules";
-
 export const WORLDS: readonly WorldSpec[] = [
   world(
     "return",
@@ -131,11 +128,11 @@ export const WORLDS: readonly WorldSpec[] = [
     { under: [[0, 1], [0], [1]] },
   ),
   world(
-    SLOWEST_WORLD,
-    "Two rules with exact limit 1, whose owners are asked at once, for a client that is too slow for leases",
+    "slow-two-rules",
+    "Two rules with exact limit 1, whose owners are asked at once, for a client that is too slow for leases. Announcements arrive first.",
     [2, 2, 0],
     [[exact(1), exact(1, { window: "20s" })]],
-    { slow: true, under: [[0, 1], [0], [1]] },
+    { slow: true, announcementsFirst: true, under: [[0, 1], [0], [1]] },
   ),
   world("leases", "Exact limit 4 with leases; requests cost 1 or 3", [2, 3, 1], each(exact(4)), {
     costs: [1, 3],
@@ -143,8 +140,14 @@ export const WORLDS: readonly WorldSpec[] = [
   world(
     "local",
     "Limits 2 and 3 with a local allowance, without samples",
-    [3, 4, 1],
+    [2, 4, 1],
     each(inexact(2, NO_SAMPLES), inexact(3, NO_SAMPLES), grace(3, NO_SAMPLES)),
+  ),
+  world(
+    "local-three",
+    "Limit 3 with a local allowance, without samples",
+    [3, 4, 1],
+    each(inexact(3, NO_SAMPLES)),
   ),
   world(
     "midway",

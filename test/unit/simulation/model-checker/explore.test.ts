@@ -87,6 +87,7 @@ describe("the optimizations of the model checker", () => {
     ["a message is duplicated", { isolates: 1, faults: { copy: 1 } }],
     ["a message is late", { requests: 1, faults: { late: 1 } }],
     ["two rules have separate owners", { requests: 1, rules: [[EXACT, { ...EXACT, limit: 2 }]] }],
+    ["announcements arrive first", { slow: true, announcementsFirst: true }],
     [
       "three isolates allow requests locally and one is evicted",
       { isolates: 3, rules: [[INEXACT]], faults: { death: 1 } },
@@ -150,7 +151,7 @@ describe("the optimizations of the model checker", () => {
 describe("a snapshot", () => {
   const createSnapshotter = (code: string): [Snapshotter, { go(): number }] => {
     const heap =
-      "{ checks: made.checks ?? {}, isExcluded: () => false, getIgnoredFields: () => [], getUnorderedMap: () => undefined, made }";
+      "{ checks: made.checks ?? {}, isExcluded: () => false, getIgnoredFields: () => ['ignored'], getUnorderedMap: () => undefined, made }";
     const source = rewrite(`${code}; const heap = ${heap}`, "test");
     const all = new Function("$open", "WeakMap", `${source}; return heap;`)(open, ReadableWeakMap);
     return [new Snapshotter(all), all.made];
@@ -171,6 +172,17 @@ describe("a snapshot", () => {
     expect(snapshotter.take(0).hash).not.toBe(before.hash);
     before.restore();
     expect(snapshotter.take(0).hash).toBe(before.hash);
+    expect(made.go()).toBe(1);
+  });
+
+  it("restores the objects in an ignored field, but does not hash them", () => {
+    const [snapshotter, made] = createSnapshotter(
+      "const made = new (class { ignored = { list: [] }; go() { return this.ignored.list.push(5); } })()",
+    );
+    const before = snapshotter.take(0);
+    expect(made.go()).toBe(1);
+    expect(snapshotter.take(0)).toMatchObject({ hash: before.hash, times: [] });
+    before.restore();
     expect(made.go()).toBe(1);
   });
 
