@@ -4,6 +4,7 @@ import { cpSync, existsSync, mkdtempSync, renameSync, rmSync, symlinkSync } from
 import { join } from "node:path";
 import { inject } from "vitest";
 import { CACHE, NO_HISTORY, PREVIOUS_RELEASE, releasedSource } from "../../loadtest/tools/released.ts";
+import { runScript } from "./manual-steps.ts";
 import { ROOT } from "./tools.ts";
 
 /** It is `undefined` without Git history. */
@@ -44,4 +45,11 @@ export function installReleasedPackage(name: string): string {
     });
   }
   return folder;
+}
+
+/** Packs version 0.11.0. Returns the tarball's path. */
+export async function packReleasedPackage(): Promise<string> {
+  const folder = mkdtempSync(join(inject("projects"), "released-"));
+  const pack = `npm pack --ignore-scripts --silent --pack-destination ${folder}`;
+  return join(folder, await runScript(buildReleasedPackage(), pack));
 }
