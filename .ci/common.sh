@@ -44,6 +44,10 @@ finish() {
   fi
 }
 
+# Prints the number that selects new seeds. On GitHub, each run has the next one, even if the commit is the same, and a
+# rerun repeats it. Elsewhere it comes from the commit.
+get_run_number() { echo "${GITHUB_RUN_NUMBER:-$((16#$(git rev-parse HEAD | cut -c 1-4)))}"; }
+
 # Installed projects go into memory if there is enough space, because deleting their files from a disk takes minutes.
 in_memory() {
   local free
@@ -78,6 +82,9 @@ install_k6() {
   # With K6 set, the tests that need k6 fail instead of skipping themselves.
   export K6="${K6:-k6}"
 }
+
+# SeaweedFS is the S3 server of the fault runs.
+install_seaweedfs() { install_tool weed seaweedfs=4.18; }
 
 install_shells() {
   install_tool pwsh powershell || skip "the printed commands in PowerShell (it could not be installed, see above)"

@@ -1,4 +1,4 @@
-# Runs the release check every night, and for release.yml. Its parts run in parallel.
+# Runs the release check and the long runs of seeds every night, and for release.yml. Their parts run in parallel.
 name: Release check
 
 on:
@@ -19,20 +19,23 @@ jobs:
       fail-fast: false
       matrix:
         part:
-          [
-            full-length,
-            tests,
-            bypass,
-            manual,
-            integrations,
-            api-clients,
-            frameworks,
-            faults,
-            model-checker,
-            fixed-seeds,
-            new-seeds,
-            virtual,
-          ]
+          - before-release model-checker
+          - before-release new-seeds
+          - before-release virtual
+          - before-release full-length
+          - before-release tests
+          - before-release faults
+          - before-release manual
+          - before-release integrations
+          - before-release api-clients
+          - before-release frameworks
+          - nightly bypass
+          - nightly fuzz
+          - nightly faults
+          - nightly model-mutants
+          - nightly fixed-seeds
+          - nightly new-seeds
+          - nightly virtual
     steps:
       - uses: actions/checkout@v6
         with:
@@ -43,13 +46,13 @@ jobs:
         with:
           node-version: 26
           cache: npm
-      - if: matrix.part == 'api-clients'
+      - if: matrix.part == 'before-release api-clients'
         uses: actions/setup-python@v6
         with:
           python-version: "3.15"
-      - if: matrix.part == 'api-clients'
+      - if: matrix.part == 'before-release api-clients'
         uses: actions/setup-go@v6
         with:
           go-version: "1.27"
           cache: false
-      - run: .ci/before-release ${{ matrix.part }}
+      - run: .ci/${{ matrix.part }}
