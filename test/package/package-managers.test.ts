@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, inject, it } from "vitest";
 import { type CommandResult, copyRepository, run } from "./tools.ts";
 
-const TOOLS = ["pnpm@12.30.1", "@yarnpkg/cli-dist@4.19.0", "bun@1.5.0"];
+const TOOLS = ["pnpm@12.32.0", "@yarnpkg/cli-dist@4.19.0", "bun@1.5.0"];
 const TIMEOUT_MS = 900_000;
 
 const folder = mkdtempSync(join(tmpdir(), "onecount-managers-"));
