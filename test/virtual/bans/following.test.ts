@@ -478,6 +478,18 @@ it("a ban under a call's window applies once the rule has that window", async ()
   expect([await isAllowed("ann"), await isAllowed("bob")]).toEqual([false, true]);
 });
 
+it("a monthly count outlasts the loss of its pinned id, as check predicts", async () => {
+  const { site, code, http } = await start(month);
+  const [{ rules }] = (await http("rules?details")).details.limiters;
+  await site.redeploy({ env: { RULE_IDS: { api: `88b7d4007a7faf0b.${hashShape(rules[0].shape)}` } } });
+  await code("limit", "api", "ann", { cost: 7 });
+  await site.advance(DAY);
+
+  await site.redeploy({ env: { RULE_IDS: undefined } });
+  expect((await http("rules?details")).details.limiters[0].rules[0].version).toBe(rules[0].version);
+  expect(await code("peek", "api", "ann")).toMatchObject({ used: 7 });
+});
+
 it("a ban and credits outlast a rename after an edit", async () => {
   const { site, code, edit, http } = await start(month);
   await code("block", "api", "eve", "forever");
