@@ -149,6 +149,8 @@ describe("a command that omits the window of the client's calls", () => {
     topUp: (key: string) => operator.limiter.topUp("billed", key, 50, { carryOver: true }),
     setCount: (key: string) => operator.limiter.setCount("billed", key, 1),
     refund: (key: string) => operator.limiter.refund("billed", key),
+    charge: (key: string) => operator.limiter.charge("billed", key, 2),
+    "the binding's charge": (key: string) => operator.service.charge({ rule: "billed", key, cost: 2 }),
     "the binding's topUp": (key: string) => operator.service.topUp({ rule: "billed", key, amount: 50 }),
     "reset over HTTP": (key: string) => operate("reset", { rule: "billed", key }),
   };

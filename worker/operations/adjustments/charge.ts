@@ -7,7 +7,14 @@ import { forbidRepeat } from "../../engine/owners/command.ts";
 import type { Call, Scope } from "../call.ts";
 import type { Counter } from "../counter.ts";
 import { type Candidates, listCandidates } from "../keys/candidates.ts";
-import { buildOutcome, type CallOutcome, createUncountedVerdict, readAccount } from "../outcome.ts";
+import { findOtherWindow } from "../keys/other-windows.ts";
+import {
+  addWarning,
+  buildOutcome,
+  type CallOutcome,
+  createUncountedVerdict,
+  readAccount,
+} from "../outcome.ts";
 import { getReservationUsage } from "../reservation-usage.ts";
 import { adjustOnce, pickAccount } from "./deposit.ts";
 import { hashIdempotencyKey } from "./idempotency-key.ts";
@@ -36,9 +43,15 @@ export async function charge(scope: Scope, call: Call, idempotencyKey?: string):
     usage: getReservationUsage(counter),
   });
   const sent = adjustOnce(scope, candidates, await pickAccount(scope, candidates), buildAction);
-  const [, account] = await (idempotencyKey === undefined
+  const [counter, account] = await (idempotencyKey === undefined
     ? forbidRepeat(sent, "it has no idempotency key")
     : sent);
 
-  return buildOutcome(rule, { ...readAccount(rule, account), admitted: true });
+  // Only a counter's first use is checked, because the search calls an owner for each window.
+  const isFirstUse = account.claimedBy === "" && account.count <= counter.cost && !counter.hasCounted;
+  const missedWindow = isFirstUse ? await findOtherWindow(scope, candidates) : undefined;
+  return addWarning(
+    buildOutcome(rule, { ...readAccount(rule, account), admitted: true }),
+    missedWindow && `no usage is known for this key. ${missedWindow}`,
+  );
 }
