@@ -489,7 +489,7 @@ const usageResult = [
   }),
   text(
     "text/csv",
-    `key,from,admitted,denied,pending,differs,hash,refunded,prepaid,overage,billable\r\nkey=user-42,${from},48210,12,0,false,${USAGE_HASH},10,200,0,48000\r\n`,
+    `key,from,admitted,denied,pending,differs,hash,refunded,prepaid,overage,billable,incomplete\r\nkey=user-42,${from},48210,12,0,false,${USAGE_HASH},10,200,0,48000,false\r\n`,
   ),
 ];
 const liveResult = [text("text/event-stream", `data: {"kind":"beat","at":${NOW}}\n\n`)];

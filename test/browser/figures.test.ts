@@ -1,7 +1,7 @@
 /** The dashboard shows the figures that are enforced or billed, and an operator can find and read them. */
 import { readFile } from "node:fs/promises";
 import type { Page } from "playwright-core";
-import { afterEach, beforeAll, expect, it } from "vitest";
+import { afterEach, beforeAll, expect, it, vi } from "vitest";
 import { closePages, describeInBrowser, expectUsable, PHONE, screenshot, useBrowser } from "./browser.ts";
 import { getCell, search, waitForText } from "./dashboard.ts";
 import { enterToken, useShop, VIEW_TOKEN } from "./shop.ts";
@@ -101,6 +101,40 @@ describeInBrowser("with masked keys", () => {
     await waitForText(page.locator('[data-stat="Allowed"] b'), "20");
     expect(await chart.textContent()).not.toMatch(/1\d0/);
     expect(await exportCsv(page)).toMatch(/^.*\r\nkey=cu\*,[^,]+,20,.*\r\n$/);
+  });
+});
+
+describeInBrowser("the invoice", () => {
+  const { bill, callApi, signIn } = useShop();
+
+  it("has a column for each figure, and says if it is incomplete", async () => {
+    const client = { rule: "billed", key: "acme" };
+    await callApi("top-up", { ...client, amount: 50, carryOver: true });
+    await bill({ acme: 230 });
+    await callApi("charge", { ...client, cost: 27 });
+    await callApi("refund", { ...client, cost: 4 });
+    await vi.waitUntil(async () => (await callApi("usage?rule=billed")).usage[0].billable === 203, {
+      interval: 1_000,
+      timeout: 60_000,
+    });
+
+    const { page } = await signIn("#view=usage");
+    await waitForText(page.locator('[data-stat="Allowed"] b'), "257");
+    const row = page.locator("#usage tbody tr");
+    const cells = ["Refunded", "Prepaid", "Overage", "Billable"].map((name) =>
+      getCell(row, name).textContent(),
+    );
+    expect(await Promise.all(cells)).toEqual(["4", "50", "3", "203"]);
+    expect(await exportCsv(page)).toMatch(/,4,50,3,203,false\r\n$/);
+
+    await page.route(/\/v1\/usage\?/, async (route) => {
+      const response = await route.fetch();
+      await route.fulfill({ response, json: { ...(await response.json()), incomplete: "too many clients" } });
+    });
+    await page.reload();
+    await enterToken(page, VIEW_TOKEN);
+    await page.getByText("The report is incomplete: too many clients.").waitFor();
+    expect(await exportCsv(page)).toMatch(/,true\r\n$/);
   });
 });
 

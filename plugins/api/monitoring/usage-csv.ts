@@ -19,6 +19,7 @@ export const INVOICE_FIELDS = ["refunded", "prepaid", "overage", "billable"] as 
 interface UsageCsvReport {
   readonly usage: readonly UsageCsvRow[];
   readonly pending?: number | undefined;
+  readonly incomplete?: string | undefined;
   readonly differs: readonly string[] | null;
 }
 
@@ -29,7 +30,7 @@ const FORMULA_START = /(?<=^|;)(?=[ "]*[=+\-@\uff1d\uff0b\uff0d\uff20])/g;
  * Control and formatting characters in keys are escaped, as in `\u202e`. An apostrophe goes before anything
  * that begins like a formula, so that spreadsheets treat it as text.
  */
-export function toCsv({ usage, pending = 0, differs }: UsageCsvReport): string {
+export function toCsv({ usage, pending = 0, differs, incomplete }: UsageCsvReport): string {
   const controls = createUnicodePattern("\\p{C}\\p{Zl}\\p{Zp}");
   const formatKey = (key: string): string => {
     const text = key.replace(controls, escapeUnsafe).replace(FORMULA_START, "'");
@@ -40,7 +41,10 @@ export function toCsv({ usage, pending = 0, differs }: UsageCsvReport): string {
     [
       [formatKey(key), from, allowed, rejected, pending, differing?.has(from) ?? "unknown", hash],
       INVOICE_FIELDS.map((field) => figures[field]),
+      incomplete !== undefined,
     ].join(","),
   );
-  return [`key,from,admitted,denied,pending,differs,hash,${INVOICE_FIELDS}`, ...rows, ""].join("\r\n");
+  return [`key,from,admitted,denied,pending,differs,hash,${INVOICE_FIELDS},incomplete`, ...rows, ""].join(
+    "\r\n",
+  );
 }

@@ -1,7 +1,7 @@
 /** An invoice bills no unit that the customer has paid for in advance or has got back, and misses no other. */
 import { describe, expect, it } from "vitest";
 import { DAY, deploy, HOUR, MINUTE, type Rules } from "../support/deployment.ts";
-import { ADMIN_TOKEN } from "../support/front-ends.ts";
+import { ADMIN_TOKEN, createFrontEnds } from "../support/front-ends.ts";
 
 const API = { match: false, limit: 1_000, limits: { pro: 10_000 }, window: "month", usage: true } as const;
 const CREDITS = { carryOver: true } as const;
@@ -57,7 +57,13 @@ it("leaves out credits and refunds, in every kind of report", async () => {
   const csv = await isolate.fetch(`/_onecount/v1/usage?${query}`, {
     headers: { Authorization: `Bearer ${ADMIN_TOKEN}` },
   });
-  expect(await csv.text()).toMatch(/,refunded,prepaid,overage,billable\r\n.*,50,150,0,1000\r\n$/);
+  expect(await csv.text()).toMatch(
+    /,refunded,prepaid,overage,billable,incomplete\r\n.*,50,150,0,1000,false\r\n$/,
+  );
+  const { client } = createFrontEnds(() => isolate);
+  expect(await client.usage({ rule: "api", ...range })).toMatchObject({
+    usage: [expected],
+  });
 });
 
 it("has a top-up, and a job beyond it", async () => {

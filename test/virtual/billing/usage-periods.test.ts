@@ -123,17 +123,17 @@ it("an anchor on the 31st with a time of day splits the hour of each boundary, i
     `rule=api&key=ann&anchor=${anchor}&from=2095-12-31T09:30:07Z&to=${march}&format=csv`,
   );
   expect(csv.body.trim().split("\r\n")).toEqual([
-    "key,from,admitted,denied,pending,differs,hash,refunded,prepaid,overage,billable",
-    `key=ann,2095-12-31T09:30:07Z,1,0,0,false,${hash},0,0,0,1`,
-    `key=ann,${january},320,0,0,false,${hash},0,0,0,320`,
-    `key=ann,${february},4,997,0,false,${hash},0,0,0,4`,
+    "key,from,admitted,denied,pending,differs,hash,refunded,prepaid,overage,billable,incomplete",
+    `key=ann,2095-12-31T09:30:07Z,1,0,0,false,${hash},0,0,0,1,false`,
+    `key=ann,${january},320,0,0,false,${hash},0,0,0,320,false`,
+    `key=ann,${february},4,997,0,false,${hash},0,0,0,4,false`,
   ]);
   expect(await runUsageCommand("api", "ann", "--anchor", anchor)).toContain(
     `From ${february} to ${march}: 4 allowed, 997 rejected.`,
   );
   expect(await runUsageCommand("api", "ann", "--anchor", anchor, "--at", "2096-02-10", "--csv")).toEqual([
-    "key,from,admitted,denied,pending,differs,hash,refunded,prepaid,overage,billable",
-    `key=ann,${january},320,0,0,false,${hash},0,0,0,320`,
+    "key,from,admitted,denied,pending,differs,hash,refunded,prepaid,overage,billable,incomplete",
+    `key=ann,${january},320,0,0,false,${hash},0,0,0,320,false`,
   ]);
   expect(await runUsageCommand("api", "--at", "2096-01-10")).toContain(
     "From 2096-01-01T00:00:00Z to 2096-02-01T00:00:00Z: 21 allowed, 0 rejected.",

@@ -137,7 +137,7 @@ it("usage includes the decisions of all POPs, costs from responses, and amounts 
   const csv = await fetchApi("/v1/usage?rule=tokens&format=csv");
   expect(csv.headers.get("Content-Type")).toBe("text/csv; charset=utf-8");
   expect((await csv.text()).split("\r\n")[0]).toBe(
-    "key,from,admitted,denied,pending,differs,hash,refunded,prepaid,overage,billable",
+    "key,from,admitted,denied,pending,differs,hash,refunded,prepaid,overage,billable,incomplete",
   );
 });
 

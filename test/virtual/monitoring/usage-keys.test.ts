@@ -96,7 +96,7 @@ it.each([
   const [{ hash }] = (await http("usage", { rule: "api", key: `${prefix}3`, by: "period" })).usage;
   const csv = toExcelCsv(filterUsage(report, { text: `${prefix}3`, hashes: [hash] }));
   expect(csv.trimEnd().split("\r\n").slice(1)).toEqual([
-    expect.stringMatching(`,3,0,0,false,${hash},0,0,0,3$`),
+    expect.stringMatching(`,3,0,0,false,${hash},0,0,0,3,false$`),
   ]);
   expect(JSON.stringify(await cli("usage", "api"))).toMatch(new RegExp(`3 +0 +${hash}`));
 });

@@ -39,6 +39,8 @@ export interface UsageReport {
   readonly differs: readonly string[] | null;
   /** The number of clients whose latest usage may be missing. */
   readonly pending?: number;
+  /** Why some usage may be missing from the customers' rows. */
+  readonly incomplete?: string;
   readonly usage: readonly UsageRow[];
 }
 

@@ -214,7 +214,7 @@ function Report({
     );
   }
 
-  const { differs, pending = 0 } = report;
+  const { differs, pending = 0, incomplete } = report;
   const today = new Date().toISOString().slice(0, 10);
   const differingDays = (differs ?? []).map((time) => time.slice(0, 10)).filter((day) => day < today);
   const allowed = clients.reduce((sum, client) => sum + client.allowed, 0);
@@ -228,6 +228,7 @@ function Report({
           within 30 minutes after midnight UTC.
         </p>
       )}
+      {incomplete && <p class="callout warning">The report is incomplete: {incomplete}.</p>}
       {differs === null && (
         <p class="callout warning">
           One of the two usage collectors is unreachable. Wait until it is back before you bill from these

@@ -19,7 +19,7 @@ it.each([
   ["key=a\r\n\u001b[2J\u0085\u2028", "key=a\\u000d\\u000a\\u001b[2J\\u0085\\u2028"],
   ["key=שלום Zoë", "key=שלום Zoë"],
 ])("writes the key %j as %j", (key, cell) => {
-  expect(formatRow(key)).toBe(`${cell},2026-12-01,1,0,0,false,h,,,,`);
+  expect(formatRow(key)).toBe(`${cell},2026-12-01,1,0,0,false,h,,,,,false`);
 });
 
 it("has no formula cell, whichever separator a spreadsheet expects", async () => {
@@ -28,7 +28,7 @@ it("has no formula cell, whichever separator a spreadsheet expects", async () =>
     fc.property(keys, (key) => {
       const row = formatRow(key);
       const [cells] = parse(row) as [string[]];
-      expect(cells).toHaveLength(11);
+      expect(cells).toHaveLength(12);
       // A spreadsheet that expects another separator finds the quotes malformed, and may ignore them.
       for (const cell of [...cells, ...row.split(";"), ...row.split("\t")]) {
         expect(cell).not.toMatch(/^[ "]*[=+\-@]/);
@@ -47,7 +47,8 @@ it("shows in each row whether the report is incomplete", () => {
     rejected: 0,
   }));
   expect(toCsv({ usage, pending: 3, differs: ["2026-12"] })).toBe(
-    "key,from,admitted,denied,pending,differs,hash,refunded,prepaid,overage,billable\r\nk,2026-11,1,0,3,false,h,,,,\r\nk,2026-12,1,0,3,true,h,,,,\r\n",
+    "key,from,admitted,denied,pending,differs,hash,refunded,prepaid,overage,billable,incomplete\r\nk,2026-11,1,0,3,false,h,,,,,false\r\nk,2026-12,1,0,3,true,h,,,,,false\r\n",
   );
   expect(toCsv({ usage, differs: null })).toContain("k,2026-12,1,0,0,unknown");
+  expect(toCsv({ usage, differs: [], incomplete: "too many clients" })).toMatch(/,true\r\n.*,true\r\n$/);
 });
