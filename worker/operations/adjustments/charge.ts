@@ -19,6 +19,10 @@ import { getReservationUsage } from "../reservation-usage.ts";
 import { adjustOnce, pickAccount } from "./deposit.ts";
 import { hashIdempotencyKey } from "./idempotency-key.ts";
 
+/** A search calls an owner for each window. Without this pause, it could use up the calls of a batch job. */
+const SEARCH_PAUSE_MS = 1_000;
+let nextSearchAt = 0;
+
 /** Counts the call's cost, even if the client is banned or over its limit. Throws if the owner has not confirmed that. */
 export async function charge(scope: Scope, call: Call, idempotencyKey?: string): Promise<CallOutcome> {
   // A background job may not know the client's limit, and must not replace it with the default.
@@ -47,11 +51,12 @@ export async function charge(scope: Scope, call: Call, idempotencyKey?: string):
     ? forbidRepeat(sent, "it has no idempotency key")
     : sent);
 
-  // Only a counter's first use is checked, because the search calls an owner for each window.
+  const outcome = buildOutcome(rule, { ...readAccount(rule, account), admitted: true });
   const isFirstUse = account.claimedBy === "" && account.count <= counter.cost && !counter.hasCounted;
-  const missedWindow = isFirstUse ? await findOtherWindow(scope, candidates) : undefined;
-  return addWarning(
-    buildOutcome(rule, { ...readAccount(rule, account), admitted: true }),
-    missedWindow && `no usage is known for this key. ${missedWindow}`,
-  );
+  if (!isFirstUse || Date.now() < nextSearchAt) {
+    return outcome;
+  }
+
+  nextSearchAt = Date.now() + SEARCH_PAUSE_MS;
+  return addWarning(outcome, await findOtherWindow(scope, candidates));
 }
