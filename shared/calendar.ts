@@ -1,10 +1,11 @@
 /**
  * Calendar windows: hours, days, weeks, months and years in a time zone. Their lengths vary, because months
- * differ and because clock changes make some days longer or shorter.
+ * differ and because clock changes make some days longer or shorter. "Forever" is a calendar window that never ends.
  *
  * Boundaries are computed in *local time*: the date and time that clocks in the zone show, written as if it
  * were UTC. Converting between local time and Unix time takes a few µs, so the latest windows are cached.
  */
+import { FOREVER } from "./forever.ts";
 import {
   after,
   between,
@@ -18,7 +19,7 @@ import {
   type WindowAlignment,
 } from "./time.ts";
 
-export const CALENDAR_UNITS = ["hour", "day", "week", "month", "year"] as const;
+export const CALENDAR_UNITS = ["hour", "day", "week", "month", "year", "forever"] as const;
 export type CalendarUnit = (typeof CALENDAR_UNITS)[number];
 
 export interface Calendar {
@@ -45,13 +46,17 @@ export interface CalendarWindow {
 const HOUR = 3_600_000;
 const DAY = 24 * HOUR;
 
-/** Clocks change by at most three hours (in Antarctica/Casey). A change by half an hour lengthens an hour. */
+/**
+ * Clocks change by at most three hours (in Antarctica/Casey). A change by half an hour lengthens an hour. Only the count of
+ * "forever" has no end. Everything else that is kept for a window is kept as under "year".
+ */
 export const MAX_WINDOW_LENGTH = {
   hour: 1.5 * HOUR,
   day: DAY + 3 * HOUR,
   week: 7 * DAY + 3 * HOUR,
   month: 31 * DAY + 3 * HOUR,
   year: 366 * DAY + 3 * HOUR,
+  forever: 366 * DAY + 3 * HOUR,
 } as Readonly<Record<CalendarUnit, DurationMs>>;
 /** Only rule validation reads this. The pure annotation lets the bundler drop it from the Worker. */
 export const MIN_WINDOW_LENGTH = /* @__PURE__ */ (() => ({
@@ -60,6 +65,7 @@ export const MIN_WINDOW_LENGTH = /* @__PURE__ */ (() => ({
   week: 7 * DAY - 3 * HOUR,
   month: 28 * DAY - 3 * HOUR,
   year: 365 * DAY - 3 * HOUR,
+  forever: durationMs(FOREVER),
 }))() as Readonly<Record<CalendarUnit, DurationMs>>;
 
 /** The average length of each unit, rounded for months and years. */
@@ -69,6 +75,7 @@ const UNIT_LENGTH: Readonly<Record<CalendarUnit, number>> = {
   week: 7 * DAY,
   month: 30.44 * DAY,
   year: 365.25 * DAY,
+  forever: FOREVER,
 };
 
 /**
@@ -142,6 +149,9 @@ function findWindowStart(
   index: number,
 ): EpochMs {
   const length = UNIT_LENGTH[unit];
+  if (unit === "forever") {
+    return epochMs(index * length);
+  }
   if (unit === "month" || unit === "year") {
     // biome-ignore lint/plugin: with an argument, `Date` reads no clock
     const date = new Date(anchor);
@@ -174,7 +184,7 @@ export function getCalendarWindow(calendar: ClientCalendar, at: EpochMs): Calend
   }
   const { window } = latest;
   const { since = NEVER } = calendar;
-  if (since <= window.start) {
+  if (since <= window.start || calendar.unit === "forever") {
     return window;
   }
   return at < since ? { ...window, end: earlier(window.end, since) } : { ...window, start: since };
@@ -215,29 +225,73 @@ export function alignToWindow({ start, end, index }: CalendarWindow): WindowAlig
   return { lengthMs, offsetMs: durationMs(start - index * lengthMs) };
 }
 
-/** Returns the alignment of the calendar window that contains `at`. */
+/** Returns the alignment of the calendar window that contains `at`, as a policy states it. */
 export const getCalendarAlignment = (calendar: ClientCalendar, at: EpochMs): WindowAlignment =>
-  alignToWindow(getCalendarWindow(calendar, at));
+  calendar.unit === "forever"
+    ? { lengthMs: MAX_WINDOW_LENGTH.forever, offsetMs: durationMs(0) }
+    : alignToWindow(getCalendarWindow(calendar, at));
+
+/** The windows of a rule whose plans have different ones. A unit may be listed several times. */
+export type PlanWindows = readonly [plan: CalendarUnit, rule: CalendarUnit, ...others: CalendarUnit[]];
+
+/** The calendar of a rule, of one of its plans, or of an account. */
+export interface PlanCalendar {
+  readonly calendar?: ClientCalendar | undefined;
+  readonly windows?: PlanWindows | undefined;
+}
+
+/** Returns the rule with another of its plans' windows. */
+export const withUnit = <Rule extends PlanCalendar>(rule: Rule, unit: CalendarUnit | undefined): Rule =>
+  unit === undefined || rule.calendar === undefined || unit === rule.calendar.unit
+    ? rule
+    : { ...rule, calendar: { ...rule.calendar, unit } };
+
+/** Returns the calendar with the rule's own window, whatever the plan is. */
+export const getOwnCalendar = (rule: PlanCalendar): ClientCalendar | undefined =>
+  withUnit(rule, rule.windows?.[1]).calendar;
+
+/** Returns the calendar by which usage is reported. Under "forever", that is by the month. */
+export function getUsageCalendar(
+  rule: PlanCalendar,
+  anchored: ClientCalendar | undefined = rule.calendar,
+): ClientCalendar | undefined {
+  const calendar = getOwnCalendar({ calendar: anchored, windows: rule.windows });
+  return calendar?.unit === "forever" ? { ...calendar, unit: "month" } : calendar;
+}
+
+/** Returns the longest unit among the rule's windows, or `undefined` if it has no calendar window. */
+export const getLongestUnit = ({ calendar, windows }: PlanCalendar): CalendarUnit | undefined =>
+  windows ? CALENDAR_UNITS.findLast((unit) => windows.includes(unit)) : calendar?.unit;
 
 /** A rule's window in the form that is sent to owners. `grid` is its length and offset. */
-export interface PolicyWindow {
+export interface PolicyWindow extends PlanCalendar {
   readonly grid: WindowAlignment;
-  readonly calendar?: ClientCalendar | undefined;
 }
 
 /** Returns an alignment that is correct for the window that contains `at`. */
 export const getAlignmentAt = ({ grid, calendar }: PolicyWindow, at: EpochMs): WindowAlignment =>
-  calendar === undefined ? grid : getCalendarAlignment(calendar, at);
+  calendar === undefined ? grid : alignToWindow(getCalendarWindow(calendar, at));
 
-/** The longest possible window. */
-export const getMaxWindowLength = ({ grid, calendar }: PolicyWindow): DurationMs =>
-  calendar === undefined ? grid.lengthMs : MAX_WINDOW_LENGTH[calendar.unit];
+/** The longest possible window, under any plan. */
+export function getMaxWindowLength(policy: PolicyWindow): DurationMs {
+  const unit = getLongestUnit(policy);
+  return unit === undefined ? policy.grid.lengthMs : MAX_WINDOW_LENGTH[unit];
+}
 
 /** The fields of a rule that define its window. */
-export interface RuleWindow {
+export interface RuleWindow extends PlanCalendar {
   /** For calendar windows, the longest possible length. */
   readonly window: DurationMs;
-  readonly calendar?: ClientCalendar | undefined;
+}
+
+/** Returns for how long usage can count under any of the rule's plans. */
+export function getCountLifetime(rule: RuleWindow): DurationMs {
+  const unit = getLongestUnit(rule);
+  return unit === "forever"
+    ? durationMs(FOREVER)
+    : unit === undefined
+      ? rule.window
+      : MAX_WINDOW_LENGTH[unit];
 }
 
 /** Formats the window as in a rule: `1m` or `month`. */

@@ -1,4 +1,5 @@
 /** Decides which state a client is in. The dashboard, the HTTP API and the CLI all show this result. */
+import type { CalendarUnit } from "./calendar.ts";
 
 /** From this fraction of its limit, a client is near the limit. */
 const NEAR_FRACTION = 0.8;
@@ -34,6 +35,8 @@ export interface ClientFacts {
   readonly used?: number | undefined;
   /** The limit in force, from the plan, a temporary change or an override, plus top-ups and credits. */
   readonly limit?: number | undefined;
+  /** The window of `used` and `limit`, if the rule's plans have different ones. */
+  readonly unit?: CalendarUnit | undefined;
   /** False if the counter or the client's own ban would reject a request. */
   readonly hasQuota: boolean;
   /** When that ends, if waiting helps. */

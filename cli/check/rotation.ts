@@ -1,4 +1,5 @@
 /** For `check --url`: reports what depends on other secrets than the Worker's current one. */
+import { isForever } from "../../shared/forever.ts";
 import { quote } from "../../shared/quote.ts";
 import type {
   DeploymentDetails,
@@ -80,7 +81,9 @@ function describePrevious(
   const reasons = [
     count > 0 &&
       `${countEntries(count)} under it. Move such entries with export --inactive --keys FILE, and import`,
-    neededUntil > now && `clients can have accounts under it until ${formatDay(neededUntil + DAY_MS)}`,
+    isForever(neededUntil)
+      ? 'clients can have counts under it for as long as a rule has the window "forever"'
+      : neededUntil > now && `clients can have accounts under it until ${formatDay(neededUntil + DAY_MS)}`,
     !isComplete && "some regions have not reported what depends on it",
   ].filter(Boolean);
   if (reasons.length > 0) {

@@ -1,6 +1,6 @@
 /** A refund counts on an invoice only up to the usage of its charge's period, which the owner may no longer know. */
 import type { Env } from "../../platform/env.ts";
-import { type ClientCalendar, getCalendarWindow } from "../../shared/calendar.ts";
+import { type ClientCalendar, getCalendarWindow, getUsageCalendar } from "../../shared/calendar.ts";
 import type { EpochMs } from "../../shared/time.ts";
 import type { RuleHandle } from "../../worker/engine/rule-handle.ts";
 import { createUsageReader, listUsageKeys } from "./earlier-secrets.ts";
@@ -19,14 +19,14 @@ export async function readRefundable(
   handle: RuleHandle,
   key: string,
   chargedAt: EpochMs,
-  calendar: ClientCalendar = handle.rule.calendar ?? UTC_MONTHS,
+  anchored?: ClientCalendar,
 ): Promise<number | undefined> {
   if (chargedAt > Date.now() - ARRIVAL_MAX) {
     return undefined;
   }
 
   // The query extends to the present, so that the collectors fetch the latest refunds from the owner.
-  const { start, end } = getCalendarWindow(calendar, chargedAt);
+  const { start, end } = getCalendarWindow(getUsageCalendar(handle.rule, anchored) ?? UTC_MONTHS, chargedAt);
   const hours = { from: toEpochHour(start), to: Math.ceil(Date.now() / HOUR_MS) + 1, by: "hour" } as const;
   const [usageKey] = listUsageKeys(handle, key);
   const read = createUsageReader(handle, key);

@@ -1,4 +1,5 @@
 /** Selects the groups from which a rule's clients bring their entries. `docs/contributing/entries.md` has the design. */
+import { getCountLifetime, getLongestUnit } from "../calendar.ts";
 import { getSecretId, KeyHasher, type KeyMessage } from "../keys/key.ts";
 import {
   HASH_ID_DIGITS,
@@ -79,8 +80,8 @@ export const appliesToKey = ({ skipsIPv6 }: EarlierGroup, key: KeyMessage): bool
   !skipsIPv6 || !hasIPv6(key);
 
 /** True if isolates look for a client's count under this rule at its earlier address. */
-export const hasLongWindow = (rule: Pick<Rule, "atOnce" | "calendar" | "window">): boolean =>
-  rule.atOnce !== true && getNominalWindow(rule.calendar, rule.window) >= DAY_MS;
+export const hasLongWindow = (rule: Pick<Rule, "atOnce" | "calendar" | "window" | "windows">): boolean =>
+  rule.atOnce !== true && getNominalWindow(getLongestUnit(rule), rule.window) >= DAY_MS;
 
 /** An exact quota also depends on a debt, a plan and a billing day, which last as long as the account. */
 export const isExactQuota = (rule: Rule): boolean =>
@@ -101,7 +102,7 @@ export function listUses(rules: readonly Rule[], secret: Secret): readonly RuleU
         owners: rule.owners,
         keyId: getKeyId(rule),
         hashIds: [...versions].map((id) => getHashId(new KeyHasher(secret, id)).slice(0, HASH_ID_DIGITS)),
-        unlistedMs: hasUnlisted ? rule.window : 0,
+        unlistedMs: hasUnlisted ? getCountLifetime(rule) : 0,
       };
     });
 }
@@ -193,7 +194,7 @@ export function selectEarlierGroups(
       const hasOtherKeys = keyId !== undefined && !hasSameKeys(keyId, base);
       // A use that names only a secret may be a hub's assumption, which must not cost a new site calls for longer.
       const lookupWindows = isExactQuota(own) && used.some(({ rule }) => rule !== "") ? RETAINED_WINDOWS : 1;
-      const windowMs = counter?.window ?? named?.unlistedMs ?? base.window;
+      const windowMs = counter ? getCountLifetime(counter) : (named?.unlistedMs ?? getCountLifetime(base));
       return [
         {
           version,

@@ -1,5 +1,5 @@
 /** Converts an override to another window, so that it keeps its rate. */
-import type { Calendar, CalendarUnit } from "../calendar.ts";
+import { type CalendarUnit, getOwnCalendar, type PlanCalendar } from "../calendar.ts";
 import type { OverrideRate, SharedEntries } from "../protocol/entries.ts";
 import type { RulePolicy } from "../protocol/policy.ts";
 import { getMaxReplacementLimit } from "../rules/bounds/capacity.ts";
@@ -14,14 +14,18 @@ const HOURS: Readonly<Record<CalendarUnit, number>> = {
   week: 7 * 24,
   month: 30 * 24,
   year: 365 * 24,
+  forever: 365 * 24,
 };
 
 /** Calendar windows vary in length, which must not change a limit. */
-export const getNominalWindow = (calendar: Calendar | undefined, windowMs: number): number =>
-  calendar === undefined ? windowMs : HOURS[calendar.unit] * HOUR_MS;
+export const getNominalWindow = (unit: CalendarUnit | undefined, windowMs: number): number =>
+  unit === undefined ? windowMs : HOURS[unit] * HOUR_MS;
 
-const getWindow = ({ atOnce, calendar, grid }: RulePolicy): number =>
-  atOnce ? 0 : getNominalWindow(calendar, grid.lengthMs);
+/** Returns the window of an override. */
+export const getRateWindow = (rule: PlanCalendar & Pick<RulePolicy, "atOnce">, windowMs: number): number =>
+  rule.atOnce ? 0 : getNominalWindow(getOwnCalendar(rule)?.unit, windowMs);
+
+const getWindow = (policy: RulePolicy): number => getRateWindow(policy, policy.grid.lengthMs);
 
 const getMax = ({ algorithm, grid, limit, burst = limit }: RulePolicy): number =>
   getMaxReplacementLimit({ algorithm, window: grid.lengthMs, limit, burst });

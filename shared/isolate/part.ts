@@ -113,6 +113,7 @@ export function getPartPriority(part: RulePart): number {
 /** Returns the client's window: that of its record, which follows the owner, or else that of the request. */
 export const getClientWindow = ({ limits, client }: RulePart): RuleWindow => ({
   window: limits.rule.window,
+  windows: limits.rule.windows,
   calendar: client?.lease.blocks.calendar ?? limits.anchored ?? limits.rule.calendar,
 });
 

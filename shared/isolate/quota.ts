@@ -20,6 +20,6 @@ export interface Quota {
   readonly credits?: number | undefined;
   /** For a queue slot that reserves the default hold: the size of that hold. */
   readonly hold?: number | undefined;
-  /** The client's calendar, if it has an anchor. */
+  /** The client's calendar, if it has an anchor, or if the rule's plans have different windows. */
   readonly calendar?: ClientCalendar;
 }

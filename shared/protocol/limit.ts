@@ -15,9 +15,13 @@ import * as v from "valibot";
 import { LIMIT_TIMES_WINDOW_MAX } from "../rules/parsing/rule-schema.ts";
 import { isUnlimited } from "../unlimited.ts";
 import { count } from "./fields.ts";
+import { unitSchema } from "./policy.ts";
 
-/** A limit per window, and the largest cost that fits at once. They differ only for a token bucket. Both may be 0. */
-export const limitValueSchema = v.object({ limit: count, capacity: count });
+/**
+ * A limit per window, and the largest cost that fits at once. They differ only for a token bucket. Both may be 0. The window's
+ * `unit` is set if the rule's plans have different ones.
+ */
+export const limitValueSchema = v.object({ limit: count, capacity: count, unit: v.optional(unitSchema) });
 export type LimitValue = Readonly<v.InferOutput<typeof limitValueSchema>>;
 
 /**
@@ -25,10 +29,12 @@ export type LimitValue = Readonly<v.InferOutput<typeof limitValueSchema>>;
  * valid under `b`.
  */
 export const isWithinLimit = (a: LimitValue, b: LimitValue): boolean =>
-  a.limit <= b.limit && a.capacity <= b.capacity;
+  a.limit <= b.limit && a.capacity <= b.capacity && (a.unit === b.unit || a.limit === 0);
 
 export const maxLimit = (a: LimitValue, b: LimitValue): LimitValue =>
-  isWithinLimit(a, b) ? b : { limit: Math.max(a.limit, b.limit), capacity: Math.max(a.capacity, b.capacity) };
+  isWithinLimit(a, b)
+    ? b
+    : { ...b, limit: Math.max(a.limit, b.limit), capacity: Math.max(a.capacity, b.capacity) };
 
 /**
  * The limit that a request states: a number from code, `rule` for the limit of its rule or plan, or `unknown`

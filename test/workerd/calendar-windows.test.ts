@@ -1,4 +1,4 @@
-/** A daily quota in a time zone, in the proxy Worker. */
+/** A daily quota in a time zone, plans with their own windows, and a quota that never resets. */
 
 import { expect, it, vi } from "vitest";
 import { createLimiter } from "../../presets/library.ts";
@@ -49,4 +49,34 @@ it("a rule with an unknown time zone is ignored and logged", async () => {
   const { headers } = await app.fetch();
   expect(headers.get("RateLimit-Policy")).toBe('"other";q=5;w=2592000');
   expect(JSON.stringify(lines)).toMatch(/bad-config.*time_zone.*America\/Gotham/);
+});
+
+function createPlanSite(rule: object) {
+  const rules = { test: { match: { path: "/*" }, ...rule } as never };
+  const limiter = createLimiter({ rules, headers: "draft-10" });
+  const app = freshApp(getFetch(limiter.protect(() => new Response("hello"))));
+  return async (plan = "") => {
+    const response = await app.fetch("/", { headers: { "x-plan": plan } });
+    const names = ["RateLimit", "RateLimit-Policy", "Retry-After"];
+    const { detail } = response.ok ? {} : await response.json<{ detail?: string }>();
+    return [response.status, ...names.map((name) => response.headers.get(name)), detail];
+  };
+}
+
+it("the headers describe the window of the request's plan", async () => {
+  vi.useFakeTimers({ toFake: ["Date"], now: Date.parse("2027-06-29T23:59Z") });
+  const limits = { by: "header:x-plan", free: { limit: 1, window: "day" }, pro: 10 };
+  const send = createPlanSite({ limit: 0, window: "month", limits });
+  expect(await send("free")).toEqual([200, '"test";r=0;t=60', '"test";q=1;w=86400', null, undefined]);
+  const detail = "Rate limit exceeded: 1 request per day. Try again in 60 seconds.";
+  expect(await send("free")).toEqual([429, '"test";r=0;t=60', '"test";q=1;w=86400', "60", detail]);
+  expect(await send("pro")).toEqual([200, '"test";r=8;t=86460', '"test";q=10;w=2592000', null, undefined]);
+});
+
+it('a quota for "forever" states no window, and its rejection no time to retry', async () => {
+  const send = createPlanSite({ limit: 1, window: "forever" });
+  expect(await send()).toEqual([200, '"test";r=0', '"test";q=1', null, undefined]);
+  const rejection = [429, '"test";r=0', '"test";q=1', null, "Rate limit exceeded: 1 request in total."];
+  expect(await send()).toEqual(rejection);
+  expect(await send()).toEqual(rejection);
 });

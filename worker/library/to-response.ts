@@ -82,7 +82,7 @@ function buildBody(result: Result): string {
 
 /** A result has no window, so the text cannot state the rule's rate. */
 function describeExcess({ reason, retryAfter, credits }: Result): string {
-  const retry = retryAfter > 0 ? describeRetry(retryAfter) : "";
+  const retry = describeRetry(retryAfter);
   if (reason === "blocked") {
     return retry ? `You are blocked.${retry}` : "You are blocked permanently.";
   }

@@ -39,7 +39,10 @@ export async function findStoredAnchor(
     const { account } = (await peekInUse(scope, candidates)).outcome;
     return account?.anchor === undefined
       ? {}
-      : { anchor: account.anchor, from: (from ?? to) === undefined ? account.periodStart : from };
+      : {
+          anchor: account.anchor,
+          from: (from ?? to) === undefined ? (account.usageStart ?? account.periodStart) : from,
+        };
   } catch (error) {
     if (error instanceof Unavailable) {
       return { incomplete: "the key's owner is unreachable, so its anchor is unknown" };

@@ -59,6 +59,7 @@ export function buildStatus(reading: Reading): ClientStatus {
   const facts = {
     used: own.count,
     limit: own.limit,
+    ...(own.unit && { unit: own.unit }),
     hasQuota,
     retryAt: own.blockedUntil ?? undefined,
     bans: [...ownBans, ...bans.map(toClientBan)],

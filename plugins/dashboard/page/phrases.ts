@@ -1,4 +1,5 @@
 /** Formats phrases about clients so that an on-call engineer can read them at a glance. Pure. */
+
 import { isConcurrencyLimit } from "../../../shared/algorithms/table.ts";
 import { isForever } from "../../../shared/forever.ts";
 import { formatKey } from "../../../shared/keys/display.ts";
@@ -21,6 +22,9 @@ const getWindowUnit = ({ windowMs, calendar }: Window): string | undefined =>
 /** `this minute`, `in the last 10m`. */
 export function formatCurrentWindow(window: Window): string {
   const unit = getWindowUnit(window);
+  if (unit === "forever") {
+    return "in total";
+  }
   return unit === undefined ? `in the last ${formatDuration(durationMs(window.windowMs))}` : `this ${unit}`;
 }
 
@@ -29,6 +33,9 @@ export function formatQuota(rule: Window & Pick<LiveRule, "limit" | "algorithm">
   const { limit, windowMs, algorithm } = rule;
   if (isConcurrencyLimit(algorithm)) {
     return `${formatCount(limit)} at once`;
+  }
+  if (rule.calendar?.unit === "forever") {
+    return `${formatCount(limit)} in total`;
   }
   return `${formatCount(limit)} per ${getWindowUnit(rule) ?? formatDuration(durationMs(windowMs))}`;
 }

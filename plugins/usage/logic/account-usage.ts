@@ -2,7 +2,7 @@
  * What an owner records in an account's `pluginData`: the grants of slow clients, charges, the settled cost of
  * reservations, and how usage is paid for. Each function returns its input if the row need not change.
  */
-import { getCalendarWindow } from "../../../shared/calendar.ts";
+import { getCalendarWindow, getUsageCalendar } from "../../../shared/calendar.ts";
 import type { Figures } from "../../../shared/owner/account.ts";
 import type { ActionByKind } from "../../../shared/protocol/commands.ts";
 import type { GrantReply, LeaseRequest } from "../../../shared/protocol/messages.ts";
@@ -135,7 +135,7 @@ export function recordGrant(
   usage: AccountUsage,
   request: LeaseRequest,
   reply: GrantReply,
-  { calendar }: RulePolicy,
+  policy: RulePolicy,
   now: EpochMs,
 ): AccountUsage {
   const wanted = request.want.reduce((sum, cost) => sum + cost, 0);
@@ -147,7 +147,7 @@ export function recordGrant(
   if (state === undefined) {
     return countOffer(usage, now);
   }
-  if (state !== "open" || isPeriodStartHour(calendar, now)) {
+  if (state !== "open" || isPeriodStartHour(getUsageCalendar(policy), now)) {
     return usage;
   }
   const hour = toEpochHour(now);
@@ -220,11 +220,13 @@ export function recordSettlement(
 export function recordCost(
   usage: AccountUsage,
   cost: number,
-  { calendar }: RulePolicy,
+  policy: RulePolicy,
   now: EpochMs,
   split?: Split,
 ): AccountUsage {
-  const logs = isPeriodStartHour(calendar, now) ? [usage.rule, getPeriodStartLog(usage.rule)] : [usage.rule];
+  const logs = isPeriodStartHour(getUsageCalendar(policy), now)
+    ? [usage.rule, getPeriodStartLog(usage.rule)]
+    : [usage.rule];
   return logs.reduce((next, log) => addUsage(next, log, toEpochHour(now), cost, now, split), usage);
 }
 
@@ -245,9 +247,10 @@ export function recordFigures(
 }
 
 /** Returns when to deliver next: shortly after midnight UTC, or after the hour in which the client's period ends. */
-export function getNextDeliveryAt({ key }: AccountUsage, { calendar }: RulePolicy, now: EpochMs): EpochMs {
+export function getNextDeliveryAt({ key }: AccountUsage, policy: RulePolicy, now: EpochMs): EpochMs {
   const delayMs = Number.parseInt(key.slice(0, 8), 16) % DELIVERY_SPREAD_MS;
   const midnight = now - (now % DAY) + DAY;
+  const calendar = getUsageCalendar(policy);
   const periodEnd = calendar === undefined ? midnight : getCalendarWindow(calendar, now).end;
   return after(epochMs(Math.min(midnight, Math.ceil(periodEnd / HOUR_MS) * HOUR_MS)), durationMs(delayMs));
 }

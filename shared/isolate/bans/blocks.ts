@@ -359,4 +359,4 @@ export class BlockState {
 }
 
 const isSameLimit = (a: LimitValue | undefined, b: LimitValue | undefined): boolean =>
-  a?.limit === b?.limit && a?.capacity === b?.capacity;
+  a?.limit === b?.limit && a?.capacity === b?.capacity && a?.unit === b?.unit;

@@ -11,7 +11,7 @@
 
 import type { AlgorithmDefinition } from "../../algorithms/definition.ts";
 import { ALGORITHMS } from "../../algorithms/table.ts";
-import { type ClientCalendar, getCalendarWindow } from "../../calendar.ts";
+import { type CalendarUnit, type ClientCalendar, getCalendarWindow } from "../../calendar.ts";
 import { keepNewestChanges, type RuleChange } from "../../protocol/change.ts";
 import { type RequestLimit, resolveLimit } from "../../protocol/limit.ts";
 import { getLocalAllowance } from "../../rules/bounds/bound.ts";
@@ -58,6 +58,8 @@ export class LocalLimits {
   limit = 0;
   /** The largest cost that fits under the limit. */
   capacity = 0;
+  /** The window of the limit, if the rule's plans have different ones. */
+  readonly unit: CalendarUnit | undefined;
   readonly algorithm: AlgorithmDefinition;
   /** The time without allowed requests after which the full quota is available again. */
   readonly recoveryMs: DurationMs;
@@ -100,6 +102,7 @@ export class LocalLimits {
     this.anchored = anchored;
     this.#isAttempt = isAttempt;
     this.rule = rule;
+    this.unit = rule.windows?.[0];
     this.base = base ?? this;
     this.requestLimit = requestLimit;
     this.codeLimit = codeLimit;

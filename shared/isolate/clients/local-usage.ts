@@ -1,7 +1,7 @@
 /** The cost that one isolate has allowed for a client, and its estimate of the client's usage across all isolates. */
 
 import type { UsageEstimate } from "../../algorithms/usage-estimate.ts";
-import { type ClientCalendar, getCalendarWindow } from "../../calendar.ts";
+import { type ClientCalendar, getCalendarWindow, getCountLifetime } from "../../calendar.ts";
 import type { RecentUsage } from "../../protocol/messages.ts";
 import { RecentSpending } from "../../spending.ts";
 import { between, durationMs, type EpochMs } from "../../time.ts";
@@ -37,7 +37,7 @@ export class LocalUsage {
       rule.calendar === undefined
         ? limits
         : {
-            rule,
+            rule: { window: getCountLifetime(rule) },
             limit: limits.limit,
             getWindowEnd: (_: number, at: EpochMs) =>
               getCalendarWindow(blocks.calendar as ClientCalendar, at).end,

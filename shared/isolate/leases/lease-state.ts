@@ -472,8 +472,8 @@ export class LeaseState {
     }
     balance.ceiling = usage.spent + kept + unused;
     if (unused > leased) {
-      const { limit, capacity } = this.blocks.getLimit(now);
-      balance.leaseLimit = { limit, capacity };
+      const { limit, capacity, unit } = this.blocks.getLimit(now);
+      balance.leaseLimit = { limit, capacity, unit };
     } else if (unused === 0) {
       balance.leaseLimit = NO_LIMIT;
     }

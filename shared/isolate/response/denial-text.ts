@@ -24,7 +24,7 @@ export function describeLimit(rule: LimitTerms, limit: number, hasOwnCost = fals
   }
   const quota = formatCount(limit, cost === 1 && !costBy && !costAfter && !hasOwnCost ? "request" : "unit");
   if (calendar !== undefined) {
-    return `${quota} per ${calendar.unit}`;
+    return calendar.unit === "forever" ? `${quota} in total` : `${quota} per ${calendar.unit}`;
   }
   const [unit, unitMs] = UNITS.find(([, ms]) => window % ms === 0) ?? ["second", 1_000];
   return `${quota} per ${window === unitMs ? unit : formatCount(window / unitMs, unit)}`;

@@ -31,6 +31,12 @@ export interface ClientLimit {
   readonly calendar?: ClientCalendar;
 }
 
+/** True under the window "forever". No header can state its length or its end. */
+export const neverResets = ({
+  rule,
+  calendar = rule.calendar,
+}: Pick<RemainingQuota, "rule" | "calendar">): boolean => calendar?.unit === "forever";
+
 /** Caches each rule's policy item, which is the same for all clients with the rule's own limit. */
 const policies = new WeakMap<Policy, string>();
 
@@ -53,12 +59,14 @@ function getPolicyItem({ rule, limit, calendar }: ClientLimit, now: EpochMs): st
 const countsBytes = ({ costBy, costAfter }: Policy): boolean =>
   costAfter === undefined ? costBy?.header === "content-length" : isContentLengthCost(costAfter);
 
-const formatPolicyItem = (rule: Policy, limit: number, now: EpochMs): string =>
-  `"${getPolicyName(rule)}";q=${limit};${
-    rule.atOnce === true
-      ? 'qu="concurrent-requests"'
-      : `${countsBytes(rule) ? 'qu="content-bytes";' : ""}w=${getWindowSeconds(rule, now)}`
-  }`;
+function formatPolicyItem(rule: Policy, limit: number, now: EpochMs): string {
+  const quota = `"${getPolicyName(rule)}";q=${limit}`;
+  if (rule.atOnce === true) {
+    return `${quota};qu="concurrent-requests"`;
+  }
+  const unit = countsBytes(rule) ? ';qu="content-bytes"' : "";
+  return neverResets({ rule }) ? quota + unit : `${quota}${unit};w=${getWindowSeconds(rule, now)}`;
+}
 
 /** In whole seconds, rounded up. */
 const getWindowSeconds = (rule: Policy, now: EpochMs, calendar = rule.calendar): number =>
@@ -82,7 +90,8 @@ function joinList<T>(items: readonly T[], format: (item: T, now: EpochMs) => str
 
 /** The remaining quota under one rule. */
 export interface RemainingQuota {
-  readonly rule: Pick<Rule, "name" | "displayName" | "atOnce">;
+  readonly rule: Pick<Rule, "name" | "displayName" | "atOnce" | "calendar">;
+  readonly calendar?: ClientCalendar | undefined;
   /** Remaining cost. Negative numbers are shown as 0. */
   readonly remaining: number;
   readonly resetAt: EpochMs;
@@ -111,7 +120,7 @@ const formatDraft10Item = (quota: RemainingQuota, now: EpochMs): string =>
 
 /** Concurrency limits have no reset time: a slot is free as soon as a request ends. */
 const formatResetParam = (name: "t" | "w", quota: RemainingQuota, now: EpochMs): string =>
-  quota.rule.atOnce === true ? "" : `;${name}=${getReportedSeconds(quota, now)}`;
+  quota.rule.atOnce === true || neverResets(quota) ? "" : `;${name}=${getReportedSeconds(quota, now)}`;
 
 /** The `RateLimit` header in the format of draft-12: `"login";a=0;w=37`. */
 export const formatDraft12Header = (quotas: readonly RemainingQuota[], now: EpochMs): string =>
@@ -132,7 +141,7 @@ export function buildLegacyHeaders(quotas: readonly HeaderQuota[]): Record<strin
   return {
     "X-RateLimit-Limit": `${getReportedLimit(lowest)}`,
     "X-RateLimit-Remaining": formatRemaining(lowest),
-    "X-RateLimit-Reset": `${Math.ceil(getReportedTime(lowest) / 1000)}`,
+    ...(!neverResets(lowest) && { "X-RateLimit-Reset": `${Math.ceil(getReportedTime(lowest) / 1000)}` }),
   };
 }
 
@@ -192,14 +201,16 @@ const formatRemaining = ({ remaining }: RemainingQuota): string => `${Math.max(0
 /**
  * Builds the headers of draft-ietf-httpapi-ratelimit-headers-06 and -07 for the rule with the lowest
  * remaining quota: `RateLimit-Limit: 20` and two more, or `RateLimit: limit=20, remaining=0, reset=37`. These
- * drafts cannot express concurrency limits.
+ * drafts cannot express concurrency limits, or a quota that never resets.
  */
 export function buildOlderDraftHeaders(
   quotas: readonly HeaderQuota[],
   now: EpochMs,
   isDraft6: boolean,
 ): Record<string, string> {
-  const lowest = findBindingQuota(quotas.filter(({ rule }) => rule.atOnce !== true));
+  const lowest = findBindingQuota(
+    quotas.filter((quota) => quota.rule.atOnce !== true && !neverResets(quota)),
+  );
   if (lowest === undefined) {
     return {};
   }

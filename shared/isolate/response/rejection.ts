@@ -94,8 +94,12 @@ export const describeOutage = (rule: string): string =>
 
 export const describeRefusal = (rule: string): string => `Access is denied by the rule "${rule}".`;
 
-/** This sentence and the next start with a space, because they follow another one. */
-export const describeRetry = (seconds: number): string => ` Try again in ${describeWait(seconds)}.`;
+/**
+ * This sentence and the next start with a space, because they follow another one.
+ * @param seconds 0 if waiting does not help
+ */
+export const describeRetry = (seconds: number): string =>
+  seconds > 0 ? ` Try again in ${describeWait(seconds)}.` : "";
 
 export const COST_TOO_LARGE = " This request costs more than the quota can cover.";
 

@@ -6,6 +6,7 @@ import { type EpochMs, NEVER } from "../../time.ts";
 import type { Account } from "../account.ts";
 import { clearUsage } from "../commands/adjustments.ts";
 import { forgetAnchor } from "../quota/anchor.ts";
+import { changeLimit } from "../quota/plan-window.ts";
 import { getOverLimitUntil, getQuota, getUsedQuota, recordFormerLimit } from "../quota/quota.ts";
 import { rearmMarks } from "../quota/remaining-warning.ts";
 import { rearmWarnings } from "../quota/warning.ts";
@@ -90,7 +91,7 @@ export function applyOverride(account: Account, action: ActionByKind<"override">
   const { kind: _, ...requested } = action;
   const before = getQuota(account).limit;
   recordFormerLimit(account, now);
-  account.override = requested.limit === null ? undefined : requested;
+  changeLimit(account, { override: requested.limit === null ? undefined : requested }, now);
   // The automatic ban was for exceeding a limit that no longer applies.
   if (getQuota(account).limit > before) {
     account.autoBan = undefined;

@@ -26,6 +26,7 @@ import { getLastUsableAt, type LeaseRecord } from "../leases/leases.ts";
 import { getAlgorithm, refundUsage, refundUsageAt } from "../quota/algorithms.ts";
 import { chargeAccount, rechargeDebt } from "../quota/charges.ts";
 import { alignChargeTime } from "../quota/first-request-window.ts";
+import { getDroppedCost } from "../quota/plan-window.ts";
 import { countUsage, getPeriodEnd, getQuota, getUsedQuota } from "../quota/quota.ts";
 import { rearmWarnings } from "../quota/warning.ts";
 import { recordIdempotencyKey } from "./idempotency.ts";
@@ -78,7 +79,7 @@ export function applyAdjustment(account: Account, adjustment: Adjustment, now: E
     releaseLot(account, amount, expiresAt);
   }
   if (type === "top-up") {
-    applyTopUp(account, amount, now);
+    applyTopUp(account, amount, adjustment.stamp, now);
   } else if (type === "set-count") {
     omitFromInvoice(account, now, () => setCount(account, amount, now));
   } else {
@@ -102,18 +103,35 @@ export function applyAdjustment(account: Account, adjustment: Adjustment, now: E
 }
 
 /** @param used the part of the amount that has paid for usage which the counter already has */
-export function applyTopUp(account: Account, amount: number, now: EpochMs, used = 0): void {
+export function applyTopUp(
+  account: Account,
+  amount: number,
+  stamp: Adjustment["stamp"],
+  now: EpochMs,
+  used = 0,
+): void {
   notePrepaid(account, now);
   const { amount: before = 0, at = now, spent = 0 } = account.topUp ?? {};
   const base = Math.max(0, countOwnUsage(account, now) - spent - used);
-  account.topUp = { amount: before + amount, at: later(now, at), spent: spent + used, base };
+  account.topUp = {
+    amount: before + amount,
+    at: later(now, at),
+    spent: spent + used,
+    base,
+    ...(account.policy.windows && { stamp }),
+  };
 }
 
 /** Returns the account's credits after the adjustment. */
 function adjustCredits(account: Account, adjustment: Adjustment, now: EpochMs): Credits {
   const { type, amount, expiresAt: until = FOREVER, lots = [], stamp } = adjustment;
   const credits = openCredits(account, stamp, now);
-  const withBalance = (balance: Balance): Credits => ({ ...credits, lots: balance.lots, owed: balance.owed });
+  const withBalance = (balance: Balance): Credits => ({
+    ...credits,
+    lots: balance.lots,
+    owed: balance.owed,
+    stamp: credits.stamp ?? stamp,
+  });
   if (type === "add-credits") {
     const purchase = amount > 0 && { spent: 0, warned: undefined };
     return { ...withBalance(deposit(credits, [{ amount, until }], now)), ...purchase };
@@ -196,16 +214,18 @@ export function applyRefund(
   if (isCurrent || !hasFixedWindows) {
     chargeUnreported(account, cost, now);
   }
-  const lowerLog = (): void => {
-    // In the current period, the newest usage is a debt, if there is one.
-    if (chargedAt === undefined || (hasFixedWindows && isCurrent)) {
-      refundUsage(account.slots, cost, account.policy);
-    } else {
-      refundUsageAt(account.slots, { at, cost }, getQuota(account), now);
-    }
-  };
 
   notePrepaid(account, now);
+  const logged = cost - getDroppedCost(account, { at, cost });
+  const lowerLog = (): void => {
+    // In the current period, the newest usage is a debt, if there is one. Another plan's window may need the exact entry.
+    const isNewest = hasFixedWindows && isCurrent && (!policy.windows || getDebt(account, now) > 0);
+    if (chargedAt === undefined || isNewest) {
+      refundUsage(account.slots, logged, account.policy);
+    } else {
+      refundUsageAt(account.slots, { at, cost: logged }, getQuota(account), now);
+    }
+  };
   const count = countUsage(account, [], now);
   const overage = cancelOverage(
     account,

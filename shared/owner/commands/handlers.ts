@@ -1,5 +1,6 @@
 /** The handlers of the commands in `table.ts`. */
 
+import { getCalendarWindow, getUsageCalendar } from "../../calendar.ts";
 import { scaleOverride } from "../../entries/override-rate.ts";
 import { FOREVER } from "../../forever.ts";
 import type { CommandResult } from "../../protocol/command-result.ts";
@@ -85,8 +86,11 @@ export function handlePeek(
   if (cost === undefined) {
     return replyUnchanged(result);
   }
+  const calendar = getUsageCalendar(view.policy);
+  const hasOwnPeriods = calendar?.anchor !== undefined && calendar !== view.policy.calendar;
   return replyUnchanged({
     ...result,
+    ...(hasOwnPeriods && { usageStart: getCalendarWindow(calendar, now).start }),
     lastRequest: describeLastRequest(account, now),
     anchor: view.policy.calendar?.anchor,
     ...(hasOnlySetCount(account, result.count, now) && { isSetCount: true }),

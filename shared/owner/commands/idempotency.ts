@@ -2,12 +2,13 @@
  * Remembers the idempotency keys of a client's adjustments, so that a repeated call is applied once. The keys
  * are stored in the account's row, so an adjustment and its key become durable together.
  */
+import { MAX_WINDOW_LENGTH } from "../../calendar.ts";
 import { FOREVER } from "../../forever.ts";
 import type { Adjustment, CommandRefusal } from "../../protocol/commands.ts";
 import { changesCredits, IDEMPOTENCY_KEYS_MAX, IDEMPOTENCY_TTL } from "../../protocol/commands.ts";
-import { after, type EpochMs, later } from "../../time.ts";
+import { after, type EpochMs, earlier, later } from "../../time.ts";
 import type { Account, IdempotencyRecord } from "../account.ts";
-import { getPeriodEnd } from "../quota/quota.ts";
+import { getLastExpiry } from "../quota/period-quota.ts";
 
 export const listRecords = ({ idempotency = [] }: Account, now: EpochMs): IdempotencyRecord[] =>
   idempotency.filter(([, , , until]) => until > now);
@@ -58,7 +59,8 @@ export function recordIdempotencyKey(account: Account, adjustment: Adjustment, n
   if (id === undefined || isFull(listRecords(account, now), getOperation(adjustment))) {
     return;
   }
-  const until = later(after(now, IDEMPOTENCY_TTL), getPeriodEnd(account.policy, now));
+  const periodEnd = earlier(getLastExpiry(account.policy, now), after(now, MAX_WINDOW_LENGTH.forever));
+  const until = later(after(now, IDEMPOTENCY_TTL), periodEnd);
   const record = [id, getOperation(adjustment), amount, until] as const;
   const hasExpiry = changesCredits(adjustment) && amount > 0;
   const records: IdempotencyRecord[] = [

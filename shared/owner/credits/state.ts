@@ -7,7 +7,7 @@ import type { Stamp } from "../../protocol/list-entries.ts";
 import { stampSchema } from "../../protocol/manual-state.ts";
 import type { Balance } from "./balance.ts";
 
-const periodSchema = v.object({
+export const periodSchema = v.object({
   start: time,
   end: time,
   /** The period's own limit, as of the last charge. */

@@ -11,13 +11,16 @@ import { withLimit } from "../../protocol/limit.ts";
 import type { Parcel } from "../../protocol/move.ts";
 import type { RulePolicy } from "../../protocol/policy.ts";
 import { hashVersion } from "../../rules/ids/rule-versions.ts";
-import type { EpochMs } from "../../time.ts";
+import { sumCosts } from "../../spending.ts";
+import { type EpochMs, later } from "../../time.ts";
 import { type Account, getParcel } from "../account.ts";
 import { clearOverage } from "../billing/overage.ts";
 import { getDebt } from "../credits/credits.ts";
 import { getAlgorithm } from "../quota/algorithms.ts";
 import { noteAnchor } from "../quota/anchor.ts";
 import { advanceAccount, chargeAccount } from "../quota/charges.ts";
+import { getLastExpiry } from "../quota/period-quota.ts";
+import { changeLimit } from "../quota/plan-window.ts";
 import { countUsage, getPeriodEnd, getUsedQuota } from "../quota/quota.ts";
 import { rearmMarks } from "../quota/remaining-warning.ts";
 import { decodeRow } from "../row.ts";
@@ -47,6 +50,10 @@ export function arrive(
 
   // These steps depend on what the account had before the move.
   const isAlike = countAlike(account.policy, arriving.policy);
+  if (isAlike && arriving.policy.windows && !account.policy.windows) {
+    const { policy } = arriving;
+    changeLimit(arriving, { policy: { ...policy, windows: undefined } }, now, policy.windows?.[1]);
+  }
   const isReturn = account.away !== undefined && parcel.to.recalls === account.away.at;
   const counter = isAlike ? chooseCounter(account, arriving, isReturn, now) : { isTaken: false, added: 0 };
   const hasLatestRequest =
@@ -55,6 +62,7 @@ export function arrive(
   const topUp = takeNewTopUps(account, arriving, now);
 
   mergeBanAndOverride(account, arriving, parcel, isReturn, isFinal, now);
+  changeLimit(account, {}, now, isAlike ? arriving.policy.calendar?.unit : undefined);
   const hasCredits = depositCredits(account, arriving, now);
   addKeys(account, arriving.idempotency ?? [], now);
   account.autoBan = ownAutoBan;
@@ -90,7 +98,7 @@ export function arrive(
   account.overage = overage ? [...(account.overage ?? []), ...overage] : account.overage;
 
   // The rule may have been renamed since this address was last used.
-  account.policy = { ...account.policy, name: parcel.to.policy.name };
+  changeLimit(account, { policy: { ...account.policy, name: parcel.to.policy.name } }, now);
   account.claimedBy ||= arriving.claimedBy;
   addPeers(account, [{ ...from, movedAt: at }]);
   writeNotes(account, [[from.hash, ARRIVED, at, until]], now);
@@ -139,9 +147,14 @@ interface CounterChoice {
 const isUsedOnlySince = ({ slots }: Account, since: EpochMs, now: EpochMs): boolean =>
   slots.length > 0 && slots.every(({ at, spanMs = 0 }) => at - spanMs >= since && at <= now);
 
+const countForAllPlans = (account: Account, now: EpochMs): number =>
+  account.policy.windows
+    ? sumCosts(account.slots.filter(({ at }) => getLastExpiry(account.policy, at) > now))
+    : countUsage(account, [], now);
+
 /** No usage may count twice. Where the overlap of two counters is unknown, the larger one therefore stands for both. */
 function chooseCounter(account: Account, arriving: Account, isReturn: boolean, now: EpochMs): CounterChoice {
-  const [ownCount, arrivingCount] = [countUsage(account, [], now), countUsage(arriving, [], now)];
+  const [ownCount, arrivingCount] = [countForAllPlans(account, now), countForAllPlans(arriving, now)];
   if (arriving.away !== undefined) {
     return { isTaken: false, added: Math.min(arrivingCount, arriving.away.added) };
   }
@@ -224,7 +237,9 @@ function shiftUsage(account: Account, arriving: Account, sourceEnd: EpochMs, now
     at >= account.forgivenUntil && getPeriodEnd(arriving.policy, at) === sourceEnd;
   queue.expired = queue.expired.map((slot) => (isCounted(slot.at) ? { ...slot, at: now } : slot));
 
-  account.slots = [];
+  account.slots = arriving.slots.filter(
+    ({ at }) => policy.windows && later(getPeriodEnd(policy, at), getPeriodEnd(arriving.policy, at)) <= now,
+  );
   let at = now;
   for (const cost of [amount, ...installments]) {
     if (cost > 0) {

@@ -1,6 +1,7 @@
 /** What a move does with each field of an account. A new field does not compile until it has a row here. */
 
 import { ALGORITHMS } from "../../algorithms/table.ts";
+import { getLongestUnit } from "../../calendar.ts";
 import { getCountingId } from "../../entries/counting-id.ts";
 import { getNominalWindow } from "../../entries/override-rate.ts";
 import type { RulePolicy } from "../../protocol/policy.ts";
@@ -74,8 +75,8 @@ export const pickFields = (account: Account, ...fates: readonly Fate[]): Partial
     Object.entries(account).filter(([name]) => fates.includes(FATES[name as keyof Account])),
   );
 
-export const getWindowLength = ({ calendar, grid }: RulePolicy): number =>
-  getNominalWindow(calendar, grid.lengthMs);
+export const getWindowLength = (policy: RulePolicy): number =>
+  getNominalWindow(getLongestUnit(policy), policy.grid.lengthMs);
 
 /** True if a counter means the same under both policies, even if their windows start at different times. */
 export const countAlike = (one: RulePolicy, other: RulePolicy): boolean =>

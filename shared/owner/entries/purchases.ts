@@ -15,6 +15,7 @@ import { listHeldCredits } from "../credits/holds.ts";
 import type { CreditPeriod, Credits } from "../credits/state.ts";
 import { depositTransfer } from "../credits/transfer.ts";
 import { updateTransferLog } from "../credits/transfer-log.ts";
+import { getLastExpiry } from "../quota/period-quota.ts";
 import { getOwnLimit, getPeriodEnd, getTopUpExpiry } from "../quota/quota.ts";
 import { ADOPTED_SUM, ADOPTED_TOP_UP, deleteNote, listNotes, readAmount, writeNotes } from "./notes.ts";
 
@@ -95,7 +96,7 @@ export function mergeCreditPeriods(
 
   // Only a counter that arrives with its own periods is exactly what those have paid for.
   if (!isTaken || arriving === undefined || ownCredits !== undefined) {
-    account.slots = account.slots.filter(({ at }) => getPeriodEnd(policy, at) > now);
+    account.slots = account.slots.filter(({ at }) => getLastExpiry(policy, at) > now);
     acceptCounter(account, false);
   }
 }
@@ -158,15 +159,16 @@ export function mergeTopUps(
   isAlike: boolean,
   now: EpochMs,
 ): void {
+  const { hashId, owners, keyId } = place;
+  const stamp = { by: "code", at: now, hashId, owners, keyId };
   if (isAlike && amount > 0) {
-    applyTopUp(account, amount, now, Math.min(amount, arriving.topUp?.spent ?? 0));
+    applyTopUp(account, amount, stamp, now, Math.min(amount, arriving.topUp?.spent ?? 0));
     return;
   }
 
   const unspent = Math.min(amount, getOwnLimit(arriving) - countClaimedQuota(arriving, now));
   if (unspent > 0) {
-    const { hashId, owners, keyId } = place;
-    const credits = openCredits(account, { by: "code", at: now, hashId, owners, keyId }, now);
+    const credits = openCredits(account, stamp, now);
     const until = arriving.carried?.until ?? getTopUpExpiry(arriving);
     account.credits = { ...credits, ...deposit(credits, [{ amount: unspent, until }], now) };
   }

@@ -85,7 +85,7 @@ export function buildGrantReply(
     ...(policy.algorithm === "sliding-window" && { expiring: listExpiringUsage(account, now) }),
     ...(request.codeLimit === undefined &&
       override?.byCode === true && { codeLimit: getRequestLimit(account) }),
-    ...(policy.calendar?.anchor !== undefined && { calendar: policy.calendar }),
+    ...((policy.calendar?.anchor ?? policy.windows) !== undefined && { calendar: policy.calendar }),
     ...(policy.tellSources === true
       ? { sources: leases.isolateCount }
       : leases.all.size > 1 && { sources: leases.all.size }),

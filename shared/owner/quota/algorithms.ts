@@ -76,10 +76,29 @@ export interface CountingAlgorithm {
   shrink(slots: Spending[], maxEntries: number, policy: ClientQuota): void;
 }
 
+/** Returns when usage at `at` stops counting under each of the plans of a rule with `windows`. */
+export const listExpiries = ({ calendar, windows }: RulePolicy, at: EpochMs): EpochMs[] =>
+  calendar && windows ? windows.map((unit) => getCalendarWindow({ ...calendar, unit }, at).end) : [];
+
+/** Keeps usage while it counts under any plan, and merges the entries that count alike under all plans. */
+function addToSharedLog(slots: Spending[], spending: Spending, policy: RulePolicy, now: EpochMs): void {
+  const sumRemainingMs = (at: EpochMs): number =>
+    listExpiries(policy, at).reduce((sum, end) => sum + Math.max(0, end - now), 0);
+  for (const entry of [...slots.splice(0), spending]) {
+    if (sumRemainingMs(entry.at) > 0) {
+      insertSpending(slots, entry, sumRemainingMs);
+    }
+  }
+}
+
 /** Creates an algorithm in which each usage entry counts in full until it expires. */
 function createWindowAlgorithm(getExpiry: (at: EpochMs, policy: RulePolicy) => EpochMs): CountingAlgorithm {
   return {
     add(slots, spending, policy, now) {
+      if (policy.windows !== undefined) {
+        addToSharedLog(slots, spending, policy, now);
+        return;
+      }
       const expiryFor = (at: EpochMs): EpochMs => getExpiry(at, policy);
       insertSpending(slots, spending, expiryFor);
       while (slots.length > 0 && expiryFor((slots[0] as Spending).at) <= now) {
@@ -307,7 +326,8 @@ export function refundUsageAt(
 ): void {
   const { refillsEvenly } = ALGORITHMS[quota.algorithm];
   const { getLeaseMs } = getAlgorithm(quota);
-  const counts = (at: EpochMs): boolean => refillsEvenly || after(at, getLeaseMs(quota, at)) > now;
+  const counts = (at: EpochMs): boolean =>
+    refillsEvenly || listExpiries(quota, at).reduce(later, after(at, getLeaseMs(quota, at))) > now;
   // A bucket's log has no entry for a charge that it has never seen, or has merged long ago.
   const getRefillMs = (): number => ((quota.burst ?? quota.limit) / quota.limit + 1) * quota.grid.lengthMs;
   const hasRefilled = refillsEvenly && now - chargedAt > getRefillMs() && !slots.some(({ isDebt }) => isDebt);
@@ -351,7 +371,7 @@ export function cancelUsage(slots: Spending[], { at, cost }: Spending, quota: Cl
 }
 
 /** Removes an amount from these entries of the log, in their order. */
-function removeCost(slots: Spending[], entries: readonly Spending[], amount: number): void {
+export function removeCost(slots: Spending[], entries: readonly Spending[], amount: number): void {
   let remaining = amount;
   for (const entry of entries) {
     if (remaining <= 0) {

@@ -13,7 +13,12 @@
  * short, and still has the full limit. Two rules keep a series of changes from turning that into free quota:
  * the replaced anchor does not come back, and the new anchor stays for at least one full window.
  */
-import { type ClientCalendar, getCalendarAlignment, getCalendarWindow } from "../../calendar.ts";
+import {
+  CALENDAR_UNITS,
+  type ClientCalendar,
+  getCalendarAlignment,
+  getCalendarWindow,
+} from "../../calendar.ts";
 import type { RulePolicy } from "../../protocol/policy.ts";
 import { type EpochMs, epochMs, NEVER } from "../../time.ts";
 import type { Account } from "../account.ts";
@@ -27,10 +32,20 @@ type AccountCalendar = NonNullable<RulePolicy["calendar"]>;
  * Returns a policy with the account's calendar in place of its own, if the account has an anchor or is about
  * to get one.
  */
-export const keepAnchor = (policy: RulePolicy, { calendar }: RulePolicy, now: EpochMs): RulePolicy =>
-  calendar === undefined || (calendar.anchor ?? calendar.next ?? policy.calendar?.anchor) === undefined
-    ? policy
-    : { ...policy, calendar, grid: getCalendarAlignment(calendar, now) };
+export function keepAnchor(policy: RulePolicy, { calendar: own }: RulePolicy, now: EpochMs): RulePolicy {
+  if (own === undefined || (own.anchor ?? own.next ?? policy.calendar?.anchor) === undefined) {
+    return policy;
+  }
+  const { unit } = policy.calendar ?? own;
+  const calendar = unit === own.unit ? own : { ...own, unit };
+  return { ...policy, calendar, grid: getCalendarAlignment(calendar, now) };
+}
+
+/** Returns the calendar whose periods an anchor waits for. If plans have different windows, that is the longest that ends. */
+function getBillingCalendar(calendar: AccountCalendar, { windows }: RulePolicy): AccountCalendar {
+  const unit = CALENDAR_UNITS.findLast((one) => one !== "forever" && windows?.includes(one));
+  return unit === undefined ? calendar : { ...calendar, unit };
+}
 
 function setCalendar(account: Account, calendar: AccountCalendar, now: EpochMs): void {
   account.policy = { ...account.policy, calendar, grid: getCalendarAlignment(calendar, now) };
@@ -64,7 +79,7 @@ export function noteAnchor(account: Account, stated: RulePolicy, now: EpochMs, i
   if (calendar === undefined || anchor === undefined || (anchor === calendar.replaced && !isReset)) {
     return false;
   }
-  const next = isEquivalent(calendar, anchor, now) ? undefined : anchor;
+  const next = isEquivalent(getBillingCalendar(calendar, account.policy), anchor, now) ? undefined : anchor;
   if (next === calendar.next && !isReset) {
     return false;
   }
@@ -90,14 +105,14 @@ export function advanceAnchor(account: Account, now: EpochMs, isReset = false): 
   if (policy.calendar?.next === undefined) {
     return;
   }
-  const { next, ...calendar } = policy.calendar;
+  const { next, ...calendar } = getBillingCalendar(policy.calendar, policy);
   const { anchor, since = NEVER } = calendar;
   const previous = getFullWindow(calendar, anchor, epochMs(getFullWindow(calendar, anchor, now).start - 1));
   const { start } = getCalendarWindow(calendar, now);
   const hasTopUp = topUp !== undefined && topUp.at >= start;
   // Only grants of this window matter. A busy client always has grants of the previous one when that window ends.
   const hasUsage =
-    getAlgorithm(policy).count(slots, [], policy, now) > 0 ||
+    getAlgorithm(policy).count(slots, [], { ...policy, calendar }, now) > 0 ||
     [...leases.all.values()].some((record) => record.seenAt >= start && getHeldCost(record) > 0);
   // A top-up that was made before the first anchor is meant for a period of that anchor.
   const isDue = previous.start >= since && !hasUsage && (!hasTopUp || anchor === undefined);
@@ -107,7 +122,7 @@ export function advanceAnchor(account: Account, now: EpochMs, isReset = false): 
   // An account that has never counted anything has no earlier window to end.
   const isUnused = slots.length + leases.all.size === 0;
   const change = !isUnused && { since: start, replaced: anchor };
-  setCalendar(account, { ...calendar, ...change, anchor: next }, now);
+  setCalendar(account, { ...calendar, ...change, anchor: next, unit: policy.calendar.unit }, now);
   account.topUp = hasTopUp ? { ...topUp, at: now } : undefined;
   moveCreditPeriodEnd(account, now);
 }

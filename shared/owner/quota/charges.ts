@@ -19,6 +19,7 @@ import {
 } from "../queue/slot-queue.ts";
 import { getAlgorithm, splitIntoInstallments } from "./algorithms.ts";
 import { advanceWindow, backdateWindow } from "./first-request-window.ts";
+import { getReportWindow } from "./period-quota.ts";
 import { expireTemporaryLimits, getOwnLimit, getPeriodEnd, getQuota } from "./quota.ts";
 
 /**
@@ -103,7 +104,7 @@ export function advanceAccount(account: Account, now: EpochMs): void {
   const { leases, policy } = account;
   const isConcurrency = policy.atOnce === true;
   // Concurrency slots are never charged. They count only while they may be held.
-  const windowMs = isConcurrency ? durationMs(0) : policy.grid.lengthMs;
+  const windowMs = isConcurrency ? durationMs(0) : getReportWindow(policy);
   // A token bucket would still count a reservation or a grant long after it was released.
   const toCharge = leases.advance(windowMs, now, ALGORITHMS[policy.algorithm].refillsEvenly);
   if (!isConcurrency) {

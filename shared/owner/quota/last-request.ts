@@ -3,7 +3,7 @@ import type { CommandResult } from "../../protocol/command-result.ts";
 import type { StatedLimit } from "../../protocol/messages.ts";
 import type { EpochMs } from "../../time.ts";
 import type { Account } from "../account.ts";
-import { getPeriodEnd } from "./period-quota.ts";
+import { getLastExpiry } from "./period-quota.ts";
 
 /** Returns true if the row must be stored. */
 export function noteRequest(account: Account, request: StatedLimit, now: EpochMs): boolean {
@@ -22,5 +22,5 @@ export function describeLastRequest(
   { lastRequest, policy }: Account,
   now: EpochMs,
 ): CommandResult["lastRequest"] {
-  return lastRequest && getPeriodEnd(policy, lastRequest.at) > now ? lastRequest : undefined;
+  return lastRequest && getLastExpiry(policy, lastRequest.at) > now ? lastRequest : undefined;
 }

@@ -1,9 +1,10 @@
 /** The quota that a client's current period has of its own, without credits. */
+import { getMaxWindowLength } from "../../calendar.ts";
 import { resolveLimit } from "../../protocol/limit.ts";
 import type { RulePolicy } from "../../protocol/policy.ts";
-import { after, type EpochMs } from "../../time.ts";
+import { after, type DurationMs, type EpochMs, later } from "../../time.ts";
 import type { Account } from "../account.ts";
-import { type ClientQuota, getAlgorithm } from "./algorithms.ts";
+import { type ClientQuota, getAlgorithm, listExpiries } from "./algorithms.ts";
 
 /**
  * Whether an operator has set the limit to 0. Unlike a limit of 0 in a rule, a plan or the Worker's code,
@@ -37,6 +38,14 @@ export function getPeriodQuota(account: Account): ClientQuota {
 /** Returns when usage from the time `at` stops counting. For fixed windows, that is the end of the period. */
 export const getPeriodEnd = (policy: RulePolicy, at: EpochMs): EpochMs =>
   after(at, getAlgorithm(policy).getLeaseMs(policy, at));
+
+/** Like `getPeriodEnd`, for the plan under which the usage counts longest. */
+export const getLastExpiry = (policy: RulePolicy, at: EpochMs): EpochMs =>
+  listExpiries(policy, at).reduce(later, getPeriodEnd(policy, at));
+
+/** Returns how far back an isolate may report usage. The owner has to remember the isolate's totals for that long. */
+export const getReportWindow = (policy: RulePolicy): DurationMs =>
+  policy.windows ? getMaxWindowLength(policy) : policy.grid.lengthMs;
 
 /** The policy with the limit that is in force, without top-ups. */
 export function getBaseQuota({ policy, override, change, former }: Account): ClientQuota {

@@ -22,6 +22,7 @@ import { type ClientQuota, cancelUsage, getAlgorithm } from "./algorithms.ts";
 import { advanceAnchor } from "./anchor.ts";
 import { advanceCarriedUsage } from "./carried-usage.ts";
 import { getBaseQuota, getPeriodEnd, getPeriodQuota, isSuspended, readLimit } from "./period-quota.ts";
+import { changeLimit, dropPurchasedUsage, listPurchasedUsage } from "./plan-window.ts";
 
 export { getOwnLimit, getPeriodEnd, isSuspended } from "./period-quota.ts";
 
@@ -87,7 +88,8 @@ export const getRequestLimit = ({ policy, override }: Pick<Account, "policy" | "
 /** The limit in force, as messages carry it: without top-ups. */
 export function getLimitValue(account: Account): LimitValue {
   const quota = getBaseQuota(account);
-  return { limit: readLimit(quota), capacity: getCapacity(quota) };
+  const value = { limit: readLimit(quota), capacity: getCapacity(quota) };
+  return quota.windows ? { ...value, unit: quota.calendar?.unit } : value;
 }
 
 /** Records that the current limit applied until `at`. */
@@ -139,7 +141,11 @@ export function getNextLimitChange(account: Account): EpochMs {
  * whose last window has ended.
  */
 export function expireTemporaryLimits(account: Account, now: EpochMs): void {
+  const purchased = account.policy.windows && listPurchasedUsage(account);
   advanceCredits(account, now);
+  if (purchased !== undefined) {
+    dropPurchasedUsage(account, purchased, now);
+  }
   advanceAnchor(account, now);
   advanceCarriedUsage(account, now);
   for (
@@ -151,7 +157,7 @@ export function expireTemporaryLimits(account: Account, now: EpochMs): void {
     if (account.change?.until === until) {
       account.change = { id: account.change.id, until: NEVER };
     } else if (account.override?.until === until) {
-      account.override = undefined;
+      changeLimit(account, { override: undefined }, now);
     } else {
       account.topUp = undefined;
     }

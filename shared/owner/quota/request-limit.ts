@@ -18,6 +18,7 @@ import { keepAnchor, noteAnchor } from "./anchor.ts";
 import { adoptRuleChange } from "./change.ts";
 import { keepWindow } from "./first-request-window.ts";
 import { getBaseQuota } from "./period-quota.ts";
+import { changeLimit } from "./plan-window.ts";
 import { expireTemporaryLimits, getRequestLimit, keepRefill } from "./quota.ts";
 import { renewMarks } from "./remaining-warning.ts";
 
@@ -48,7 +49,7 @@ export function applyRequestLimit(account: Account, request: StatedLimit, now: E
   expireTemporaryLimits(account, now);
   const changes = findChanges(account, request, now);
   const policy = keepAnchor(request.rule, account.policy, now);
-  Object.assign(account, changes, { policy: keepWindow(policy, account.policy) });
+  changeLimit(account, { ...changes, policy: keepWindow(policy, account.policy) }, now);
   if (changes !== undefined) {
     keepRefill(account, previous, now);
   }
@@ -94,7 +95,11 @@ function findChanges(account: Account, request: StatedLimit, now: EpochMs): Part
 }
 
 const hasSameLimit = (a: RulePolicy, b: RulePolicy): boolean =>
-  a.limit === b.limit && a.burst === b.burst && Boolean(a.none) === Boolean(b.none) && a.plan === b.plan;
+  a.limit === b.limit &&
+  a.burst === b.burst &&
+  Boolean(a.none) === Boolean(b.none) &&
+  a.plan === b.plan &&
+  a.windows?.[0] === b.windows?.[0];
 
 function chooseOverride(
   current: Override | undefined,

@@ -53,6 +53,9 @@ function describeLimit(rule: GuaranteeFields): readonly string[] {
       `at most ${formatCount(limit, "concurrent request")} worldwide, each counted for up to ${window}`,
     ];
   }
+  if (rule.calendar?.unit === "forever") {
+    return [`at most ${limit} in total worldwide, ${describeOvershoot(rule)}`];
+  }
   return BOUND_DESCRIPTIONS[algorithm]({
     limit,
     burst,

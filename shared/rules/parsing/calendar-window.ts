@@ -2,6 +2,7 @@
  * Rules with calendar windows (`window = "month"`). Such a rule is rewritten to a fixed-window rule that is
  * aligned to the clock. Its window length is that of the longest possible calendar window.
  */
+
 import { CALENDAR_ALGORITHM, findAlgorithm, isConcurrencyLimit } from "../../algorithms/table.ts";
 import { CALENDAR_UNITS, type Calendar, type CalendarUnit, MAX_WINDOW_LENGTH } from "../../calendar.ts";
 import { quote } from "../../quote.ts";
@@ -9,6 +10,7 @@ import type { DurationMs } from "../../time.ts";
 import { RULE_FIELDS, type RuleConfig } from "./rule-fields.ts";
 import { createProblem, type RuleProblem } from "./rule-problem.ts";
 import { isTable } from "./rule-schema.ts";
+import { listPlanWindows } from "./rule-table.ts";
 
 type RawFields = Readonly<Record<string, unknown>>;
 
@@ -31,10 +33,33 @@ export function findCalendarProblems(raw: RawFields, label: string): readonly Ru
       report("time_zone", 'no value. This field requires a calendar window, such as "day" or "month"'),
     );
   }
+  const planWindows = listPlanWindows(raw);
   if (!isOnCalendar) {
-    return problems;
+    const expected = 'a calendar window such as "month", or "forever", because a plan has its own window';
+    return planWindows.length > 0 ? [...problems, report("window", expected)] : problems;
   }
-  const reason = `The window "${window}" resets for all clients when the ${window} ends`;
+
+  const isEndless = window === "forever";
+  if (isEndless || planWindows.some((other) => other !== window)) {
+    // The quota that is leased to an evicted isolate would never return.
+    const exactValues = {
+      exact: true,
+      threshold: 1,
+      grace: 0,
+      excess_max: undefined,
+      ...(isEndless && { lease: 0 }),
+    };
+    const subject = isEndless ? 'the window "forever"' : "plans that have their own window";
+    for (const [name, value] of Object.entries(exactValues)) {
+      if ((raw[name] ?? value) !== value) {
+        problems.push(report(name, `no value. A rule with ${subject} is always exact`));
+      }
+    }
+  }
+
+  const reason = isEndless
+    ? 'The window "forever" never ends'
+    : `The window "${window}" resets for all clients when the ${window} ends`;
   if (findAlgorithm(algorithm)?.hasFixedWindows === false) {
     problems.push(report("algorithm", `"fixed-window". ${reason}`));
   }
@@ -62,5 +87,6 @@ export function resolveCalendarWindow(raw: RuleConfig): RuleWithResolvedWindow {
     algorithm: CALENDAR_ALGORITHM,
     align: "clock",
     burst: undefined,
+    ...(window === "forever" && { threshold: 1, grace: 0, lease: 0 }),
   };
 }

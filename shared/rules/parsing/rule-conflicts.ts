@@ -93,7 +93,7 @@ function checkBucketSizes({ get, report, burst, window, definition }: Subject): 
   for (const [plan, size] of Object.entries(get("limits")?.plans ?? {})) {
     checkSize(
       ["limits", ...(isPattern(plan) ? [PLAN_PATTERNS_FIELD, formatValuePattern(plan)] : [plan])],
-      size,
+      typeof size === "number" ? size : undefined,
       window,
     );
   }

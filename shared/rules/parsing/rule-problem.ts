@@ -3,9 +3,10 @@
  * that are expected.
  */
 
+import { CALENDAR_UNITS } from "../../calendar.ts";
 import { quote } from "../../quote.ts";
 import { findPatternError } from "../matching/path-pattern.ts";
-import type { FieldDefinition, FieldTable } from "./field.ts";
+import { type FieldDefinition, type FieldTable, formatChoices } from "./field.ts";
 import { formatMismatch, UNKNOWN_FIELD } from "./mismatch.ts";
 import { matchNot, RULE_FIELDS } from "./rule-fields.ts";
 import { isTable } from "./rule-schema.ts";
@@ -56,6 +57,18 @@ export function formatProblem({ rule, field, found, allowed }: Omit<RuleProblem,
   return `${location}${field === "" ? "" : `, ${field}`}: ${formatMismatch(allowed, found)}`;
 }
 
+function describePlan(field: string): string {
+  const limit = `${RULE_FIELDS.limit.expected}, or "unlimited"`;
+  const [, part] = field.replace(/^limits\.(like\.)?("[^"]*"|[^.]*)/, "").split(".");
+  if (part === undefined) {
+    return limit;
+  }
+  if (part === "window") {
+    return formatChoices(CALENDAR_UNITS);
+  }
+  return part === "limit" ? limit : 'no value. A plan has only the fields "limit" and "window"';
+}
+
 /** Describes the valid values of a field. For an unknown field, describes the table that contains it. */
 export function describeExpected(field: string): string {
   let definition: FieldDefinition | undefined;
@@ -63,7 +76,7 @@ export function describeExpected(field: string): string {
     const fields: FieldTable = definition === undefined ? RULE_FIELDS : (definition.fields ?? {});
     // The other names in `limits` are plans.
     if (!Object.hasOwn(fields, name) && field.startsWith("limits.")) {
-      return `${RULE_FIELDS.limit.expected}, or "unlimited"`;
+      return describePlan(field);
     }
     if (!Object.hasOwn(fields, name)) {
       break;

@@ -193,6 +193,15 @@ export const anyTableSchema = v.custom<Record<string, unknown>>(isTable);
 export const table = <const F extends v.ObjectEntries>(fields: F) => v.pipe(anyTableSchema, v.object(fields));
 
 /**
+ * Returns the path to the invalid value. valibot nests the issues of a union's options, so this follows the first
+ * option that has a path. Where a list or a single item is allowed, the result leads to the item in the list.
+ */
+export function getIssuePath({ path, issues }: v.BaseIssue<unknown>): readonly v.IssuePathItem[] {
+  const nested = issues?.map(getIssuePath).find(({ length }) => length > 0);
+  return [...(path ?? []), ...(nested ?? [])];
+}
+
+/**
  * A table with user-defined field names. `v.record` is not used, because it silently drops
  * `constructor` and `__proto__`. A rule that lost its condition in that way would cover every request.
  */
@@ -214,7 +223,10 @@ export const record = <N extends v.GenericSchema<unknown, string>, V extends v.G
         } else {
           // The error message displays this value, so it is the name if the name is invalid.
           const found = isValidName || value === undefined ? value : key;
-          addIssue({ path: [{ type: "object", origin: "value", input: raw, key, value: found }] });
+          const inner = isValidName && isTable(value) && parsed.issues ? getIssuePath(parsed.issues[0]) : [];
+          // For an invalid name in a nested table, the message describes that table.
+          const rest = inner.some((item) => item.value === item.key) ? [] : inner;
+          addIssue({ path: [{ type: "object", origin: "value", input: raw, key, value: found }, ...rest] });
         }
       }
       return Object.fromEntries(entries);
@@ -306,12 +318,18 @@ export const planLimitSchema = v.pipe(
   v.transform(decodeLimit),
 );
 
-type Plans = Readonly<Record<string, number>>;
+const planWithWindowSchema = v.strictObject({ limit: planLimitSchema, window: v.picklist(CALENDAR_UNITS) });
+
+/** A plan's limit, or its limit and its own window. */
+const planSchema = v.union([planLimitSchema, planWithWindowSchema]);
+
+type Plan = v.InferOutput<typeof planSchema>;
+type Plans = Readonly<Record<string, Plan>>;
 
 /** Plans whose names are patterns, in the form of value-pattern.ts. */
 export const patternPlansSchema = record(
   v.pipe(v.string(), v.transform(parseValuePattern), v.check(isPattern), jsonSchema(containsWildcard)),
-  () => planLimitSchema,
+  () => planSchema,
 );
 
 /**
@@ -323,11 +341,11 @@ export const plansSchema = (fields: {
   readonly like: { readonly wrapped: v.GenericSchema<unknown, number | Plans> };
 }) =>
   v.pipe(
-    record(v.string(), (name): v.GenericSchema<unknown, string | number | Plans> => {
+    record(v.string(), (name): v.GenericSchema<unknown, string | Plan | Plans> => {
       if (name === PLAN_SELECTOR_FIELD) {
         return fields.by;
       }
-      return name === PLAN_PATTERNS_FIELD ? fields.like.wrapped : planLimitSchema;
+      return name === PLAN_PATTERNS_FIELD ? fields.like.wrapped : planSchema;
     }),
     v.check(({ by }) => by !== undefined),
     v.transform(({ by, like, ...exactPlans }) => {

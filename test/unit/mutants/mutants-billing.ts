@@ -37,7 +37,7 @@ export const BILLING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a top-up replaces the previous one",
-    edits: [edit("owner/commands/adjustments.ts", "{ amount: before + amount,", "{ amount,")],
+    edits: [edit("owner/commands/adjustments.ts", "amount: before + amount,", "amount,")],
     caughtBy: ["adjustments"],
     ...NO_FAULTS,
   },

@@ -6,7 +6,7 @@ const WITH_COMMANDS = { limits: "only", faults: ["command"] } as const;
 const WITH_CHANGES = { ...NO_FAULTS, changes: "all" } as const;
 
 const SPENDABLE = "isWithinLimit(this.leaseLimit, this.#blocks.getLimit(now))";
-const APPLY = "  Object.assign(account, changes, { policy: keepWindow(policy, account.policy) });";
+const APPLY = "  changeLimit(account, { ...changes, policy: keepWindow(policy, account.policy) }, now);";
 
 export const LIMIT_MUTANTS: readonly Mutant[] = [
   {
@@ -265,7 +265,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/commands/adjustments.ts",
-        "refundUsage(account.slots, cost,",
+        "refundUsage(account.slots, logged,",
         "refundUsage(account.slots, 0,",
       ),
     ],
@@ -293,8 +293,8 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/commands/adjustments.ts",
-        "refundUsage(account.slots, cost,",
-        "refundUsage(account.slots, 2 * cost,",
+        "refundUsage(account.slots, logged,",
+        "refundUsage(account.slots, 2 * logged,",
       ),
     ],
     caughtBy: ["own-limit"],

@@ -91,7 +91,7 @@ describe("any day or month", () => {
     await fc.assert(
       fc.property(
         fc.constantFrom(...ZONES),
-        fc.constantFrom(...CALENDAR_UNITS),
+        fc.constantFrom(...CALENDAR_UNITS.filter((unit) => unit !== "forever")),
         instants,
         (timeZone, unit, at) => {
           const calendar = { unit, timeZone };

@@ -1,5 +1,6 @@
 /** Describes a client's current state in one sentence. Pure. */
 
+import { withUnit } from "../../../../shared/calendar.ts";
 import { isForever } from "../../../../shared/forever.ts";
 import { isUnlimited } from "../admin.ts";
 import { formatCount, formatTimeLeft } from "../format.ts";
@@ -11,22 +12,23 @@ import type { SelectedClient } from "./selected-client.ts";
 /** Up to this time, `in 40 s` is easier to read than a time of day. */
 const SOON_MS = 90_000;
 
-const formatNextTry = (until: number, now: number): string =>
+const formatNextTry = ({ state, until = 0 }: ClientView, now: number): string =>
   isForever(until)
-    ? "; the ban is permanent"
+    ? `; ${state === "banned" ? "the ban is permanent" : "waiting does not help"}`
     : until <= now
       ? ""
       : `; can retry ${until - now < SOON_MS ? `in ${formatTimeLeft(until, now)}` : `at ${formatTimeOfDay(until, now)}`}`;
 
 /** `, 12 of 300 this minute`. Empty if the usage is unknown. */
-function formatUsage({ rules }: Model, client: SelectedClient, { used, limit }: ClientView): string {
+function formatUsage({ rules }: Model, client: SelectedClient, { used, limit, unit }: ClientView): string {
   const rule = rules.get(client.rule);
   if (used === undefined || limit === undefined || rule === undefined) {
     return "";
   }
+  const period = formatCurrentWindow(withUnit(rule, unit));
   return isUnlimited(limit, rule)
-    ? `, ${formatCount(used)} used ${formatCurrentWindow(rule)}, with no limit`
-    : `, ${formatCount(used)} of ${formatCount(limit)} ${formatCurrentWindow(rule)}`;
+    ? `, ${formatCount(used)} used ${period}, with no limit`
+    : `, ${formatCount(used)} of ${formatCount(limit)} ${period}`;
 }
 
 /** `banned under api permanently, and on the whole site until 23:52`. */
@@ -70,7 +72,7 @@ function describeRejections({ getReports, now }: Model, client: SelectedClient):
 export function describeClientStatus(model: Model, client: SelectedClient): string {
   const view = model.getView(client);
   const usage = formatUsage(model, client, view);
-  const nextTry = formatNextTry(view.until ?? 0, model.now);
+  const nextTry = formatNextTry(view, model.now);
 
   switch (view.state) {
     case "banned":

@@ -21,7 +21,7 @@ import { hasUnblocked, type LimitedRow, listManualChanges, listNetworkBanned } f
 import { findKnownStatus, getClientId } from "./known-status.ts";
 import type { SelectedClient } from "./selected-client.ts";
 
-export interface ClientView extends Pick<ClientFacts, "used" | "limit" | "bans"> {
+export interface ClientView extends Pick<ClientFacts, "used" | "limit" | "unit" | "bans"> {
   readonly state: ClientState;
   /** When a rejected client may retry. */
   readonly until: number | undefined;
@@ -88,6 +88,7 @@ export class ClientViews {
       state,
       used,
       limit,
+      ...(facts.unit && { unit: facts.unit }),
       bans,
       until: (mustWait && until) || undefined,
       isKnown: known !== undefined,

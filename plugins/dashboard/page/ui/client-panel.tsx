@@ -2,6 +2,7 @@
 
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
+import { withUnit } from "../../../../shared/calendar.ts";
 import { type ClientBan, getUsedFraction } from "../../../../shared/client-status.ts";
 import { isForever } from "../../../../shared/forever.ts";
 import { formatKey } from "../../../../shared/keys/display.ts";
@@ -283,7 +284,9 @@ function UsageFacts({ usage }: { readonly usage: ClientUsage }): VNode {
         ],
         [
           "Limit",
-          hasNoLimit ? "No limit" : quota && formatQuota({ ...quota, limit: baseLimit ?? quota.limit }),
+          hasNoLimit
+            ? "No limit"
+            : quota && formatQuota({ ...withUnit(quota, account?.unit), limit: baseLimit ?? quota.limit }),
         ],
         ["Top-ups", account?.topUp && `+${formatCount(account.topUp)} in this period`],
         ["Credits", account && describeCredits(account, now)],

@@ -47,7 +47,7 @@ describe("period boundaries", () => {
     .map((fields) => Temporal.PlainDateTime.from(fields).toString());
   const scenarios = fc
     .record({
-      unit: fc.constantFrom(...CALENDAR_UNITS),
+      unit: fc.constantFrom(...CALENDAR_UNITS.filter((unit) => unit !== "forever")),
       timeZone: fc.constantFrom(...ZONES),
       anchor: fc.option(anchors, { nil: undefined }),
       // The years around 2100, which is no leap year, are included.

@@ -9,7 +9,7 @@ import {
   encodeLeaseRequests,
   encodeRefusal,
 } from "../../../../shared/protocol/lease-codec.ts";
-import { LEASE_SCHEMA, SCHEMA, SCHEMA_MIN } from "../../../../shared/protocol/schema.ts";
+import { LEASE_SCHEMA, PLAN_WINDOWS_SCHEMA, SCHEMA, SCHEMA_MIN } from "../../../../shared/protocol/schema.ts";
 import { buildLeaseRequest } from "../../support/lease-request-fixtures.ts";
 import { schema1 } from "./legacy/schema-1-fixtures.ts";
 import { schema2 } from "./legacy/schema-2-fixtures.ts";
@@ -53,7 +53,7 @@ describe("a refusal", () => {
 });
 
 describe("a schema number", () => {
-  it.each([0, -1, 1.5, 1, 2, LEASE_SCHEMA + 1, 99, 2 ** 53, Number.NaN, "2", null, undefined, [2]])(
+  it.each([0, -1, 1.5, 1, 2, PLAN_WINDOWS_SCHEMA + 1, 99, 2 ** 53, Number.NaN, "2", null, undefined, [2]])(
     "of %s is refused in lease requests and announcements",
     (schema) => {
       const bytes = pack([schema, []]);

@@ -1,0 +1,141 @@
+/**
+ * The account of a rule whose plans have different windows. It has one usage log, and each window counts the entries that
+ * fall into it. So a change of plan renews no quota, and a late report needs to know nothing about plans.
+ *
+ * One window is active, in `policy.calendar`: that of the latest request's plan, or the rule's own under an override.
+ * Credits, top-ups and overage are accounted for in the active window. When that window is left, the usage that they
+ * have paid for leaves the log. Otherwise it would take another window's quota too.
+ */
+import { type CalendarUnit, getCalendarAlignment, getCalendarWindow } from "../../calendar.ts";
+import { isForever } from "../../forever.ts";
+import type { RulePolicy } from "../../protocol/policy.ts";
+import { type Spending, sumCosts } from "../../spending.ts";
+import { type EpochMs, earlier } from "../../time.ts";
+import type { Account } from "../account.ts";
+import { deposit, splitLots, sumLots } from "../credits/balance.ts";
+import { acceptCounter, getCreditPeriodEnd, getSpentCredits, openCredits } from "../credits/credits.ts";
+import { contains } from "../credits/holds.ts";
+import type { CreditPeriod } from "../credits/state.ts";
+import { removeCost } from "./algorithms.ts";
+import { getPeriodEnd } from "./period-quota.ts";
+
+/** The amount of usage in the log that no plan has paid for, and when its window ends. */
+type PurchasedUsage = readonly [amount: number, end: EpochMs];
+
+export function listPurchasedUsage({ policy, credits, topUp, overage = [] }: Account): PurchasedUsage[] {
+  const parts = overage.flatMap(({ amount, end, isCleared }): PurchasedUsage[] =>
+    isCleared ? [] : [[amount, end]],
+  );
+  if (credits !== undefined) {
+    parts.push([getSpentCredits(credits), getCreditPeriodEnd(credits)]);
+  }
+  if (topUp !== undefined) {
+    parts.push([topUp.spent ?? 0, getPeriodEnd(policy, topUp.at)]);
+  }
+  return parts;
+}
+
+/** Removes the purchased usage of the windows that end by `until`. */
+export function dropPurchasedUsage(account: Account, parts: readonly PurchasedUsage[], until: EpochMs): void {
+  for (const [amount, end] of parts.filter(([, end]) => end <= until)) {
+    // A view of the account shares its log.
+    account.slots = [...account.slots];
+    const entries = account.slots.filter(({ at }) => getPeriodEnd(account.policy, at) === end);
+    removeCost(account.slots, entries.reverse(), amount);
+    account.overage = account.overage?.map((one) => (one.end === end ? { ...one, isCleared: true } : one));
+  }
+}
+
+/** Returns the part of a refund that returns credits or cancels overage whose usage has left the log. */
+export function getDroppedCost(account: Account, { at, cost }: Spending): number {
+  const { policy, credits, overage = [] } = account;
+  if (policy.windows === undefined) {
+    return 0;
+  }
+
+  const period = credits?.periods.find((one) => contains(one, at));
+  const inLog = credits && period === credits.periods.at(-1) ? getSpentCredits(credits) : 0;
+  const cleared = overage.filter((one) => one.isCleared && contains(one, at));
+  const dropped = cleared.reduce((sum, { amount }) => sum + amount, sumLots(period?.paid ?? []) - inLog);
+  return Math.max(0, Math.min(cost - inLog, dropped));
+}
+
+/**
+ * Changes the account's policy or override, and activates the window that they call for. The account's credits and
+ * top-ups must be up to date.
+ * @param forcedUnit activates this window instead
+ */
+export function changeLimit(
+  account: Account,
+  changes: Partial<Account>,
+  now: EpochMs,
+  forcedUnit?: CalendarUnit,
+): void {
+  if (account.policy.windows === undefined && changes.policy?.windows === undefined) {
+    Object.assign(account, changes);
+    return;
+  }
+
+  const { policy, override } = { ...account, ...changes };
+  const { calendar, windows } = policy;
+  const unit = forcedUnit ?? windows?.[override && !override.byCode ? 1 : 0] ?? calendar?.unit;
+  const previous = account.policy;
+  // Version 0.11.0 drops `windows` from a row, and may leave its credits in another window than its policy.
+  const { slots, credits } = account;
+  const hasOtherPeriod = credits !== undefined && getCreditPeriodEnd(credits) !== getPeriodEnd(previous, now);
+  const isSwitch = unit !== previous.calendar?.unit || hasOtherPeriod;
+  if (isSwitch) {
+    leaveWindow(account, now);
+  }
+
+  Object.assign(account, changes);
+  if (calendar !== undefined && unit !== undefined && unit !== calendar.unit) {
+    const active = { ...calendar, unit };
+    account.policy = { ...policy, calendar: active, grid: getCalendarAlignment(active, now) };
+  }
+  if (isSwitch) {
+    moveCreditPeriod(account, slots, now);
+  }
+}
+
+function leaveWindow(account: Account, now: EpochMs): void {
+  const { policy, topUp } = account;
+  const end = getPeriodEnd(policy, now);
+  const purchased = listPurchasedUsage(account).filter(([, until]) => until > now);
+  dropPurchasedUsage(account, purchased, end);
+
+  // A debt that waits for the end of "forever" would count in every period of another window.
+  if (isForever(end)) {
+    account.slots = account.slots.map((entry) => ({ ...entry, at: earlier(entry.at, now) }));
+  }
+
+  // A top-up must neither end with a shorter window, nor be renewed by a longer one.
+  const amount = topUp && getPeriodEnd(policy, topUp.at) > now ? topUp.amount - (topUp.spent ?? 0) : 0;
+  if (amount > 0) {
+    const credits = openCredits(account, topUp?.stamp, now);
+    account.credits = { ...credits, ...deposit(credits, [{ amount, until: end }], now) };
+  }
+  account.topUp = undefined;
+}
+
+/**
+ * Makes the active window the current period of the credits. What they have paid for before its start stays in a period
+ * of its own, so that a refund still finds it.
+ * @param slots the log with the usage that credits have paid for
+ */
+function moveCreditPeriod(account: Account, slots: readonly Spending[], now: EpochMs): void {
+  const { credits, policy } = account;
+  if (credits === undefined) {
+    return;
+  }
+
+  const { start, end } = getCalendarWindow(policy.calendar as NonNullable<RulePolicy["calendar"]>, now);
+  const period = credits.periods.at(-1) as CreditPeriod;
+  const recentCost = period.start < start ? sumCosts(slots.filter(({ at }) => at >= start)) : Infinity;
+  const [older, paid] = splitLots(period.paid, Math.max(0, sumLots(period.paid) - recentCost));
+  const before = older.length > 0 ? [{ ...period, end: start, paid: older, noted: sumLots(older) }] : [];
+
+  const current = { ...period, start, end, paid, noted: period.noted && period.noted - sumLots(older) };
+  account.credits = { ...credits, periods: [...credits.periods.slice(0, -1), ...before, current] };
+  acceptCounter(account, true);
+}
