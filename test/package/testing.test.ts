@@ -12,8 +12,8 @@ const readSample = (guide: string, file: string): string =>
   );
 
 it.each([
-  ["Node", "vitest.config.ts", "50 passed | 1 skipped (51)"],
-  ["workerd", "vitest.workerd.config.ts", "51 passed (51)"],
+  ["Node", "vitest.config.ts", "51 passed | 1 skipped (52)"],
+  ["workerd", "vitest.workerd.config.ts", "52 passed (52)"],
 ])(
   "the same test files pass in %s, and log no errors or routine events",
   async (runtime, config, total) => {
