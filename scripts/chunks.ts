@@ -2,40 +2,28 @@
  * Decides where the package's bundles are split, so that a user's bundler can drop what a Worker does not import.
  *
  * Bundlers drop whole files of a package that declares `sideEffects: false`. Within a file they keep every top-level statement that might
- * have a side effect, such as building a schema. esbuild puts two modules into the same chunk only if the same entry points reach them. Each
- * module that an entry re-exports therefore becomes an additional, temporary entry point.
+ * have a side effect, such as building a schema. esbuild puts two modules into the same chunk only if the same entry points reach them.
+ * A part that a Worker can do without therefore becomes an additional, temporary entry point.
+ *
+ * Do not split further than that. Each chunk reuses the same short names, and a bundler that does not minify has to number them.
  */
-import { readFileSync } from "node:fs";
-import { dirname, join } from "node:path/posix";
-import ts from "typescript-api";
-import { ROOT } from "./entries.ts";
 
 /** The folder in dist/ for the temporary entry points. The build deletes it. */
 export const TEMPORARY_FOLDER = "temporary";
 
-/** Returns the source files from which a module re-exports values. */
-function listReexportedFiles(source: string): string[] {
-  const file = ts.createSourceFile(source, readFileSync(join(ROOT, source), "utf8"), ts.ScriptTarget.Latest);
-  return file.statements.flatMap((statement) => {
-    if (!ts.isExportDeclaration(statement) || statement.isTypeOnly) {
-      return [];
-    }
-    const from = statement.moduleSpecifier;
-    const isRelative = from !== undefined && ts.isStringLiteral(from) && from.text.startsWith(".");
-    return isRelative ? [join(dirname(source), from.text)] : [];
-  });
-}
+/** The parts that a Worker may import without the other exports of their entry. */
+const SEPARATE_PARTS = [
+  "presets/objects.ts",
+  "presets/core-objects.ts",
+  "worker/library/create-limiter.ts",
+  "worker/service/client.ts",
+  ...["accuracy", "api", "dashboard", "metrics", "usage"].flatMap((plugin) => [
+    `plugins/${plugin}/isolate.ts`,
+    `plugins/${plugin}/object.ts`,
+  ]),
+];
 
-/** Returns the temporary entry points for these entries, by output name. */
-export function findTemporaryEntries(entries: Readonly<Record<string, string>>): Record<string, string> {
-  const published = Object.values(entries);
-  const sources = new Set(published);
-  // Iterating over a Set also visits the items that are added during the loop.
-  for (const source of sources) {
-    for (const file of listReexportedFiles(source)) {
-      sources.add(file);
-    }
-  }
-  const added = [...sources].filter((source) => !published.includes(source));
-  return Object.fromEntries(added.map((source, index) => [`${TEMPORARY_FOLDER}/${index}`, source]));
-}
+/** The temporary entry points, by output name. */
+export const TEMPORARY_ENTRIES: Readonly<Record<string, string>> = Object.fromEntries(
+  SEPARATE_PARTS.map((source, index) => [`${TEMPORARY_FOLDER}/${index}`, source]),
+);
