@@ -23,6 +23,10 @@ const CASES: Readonly<Record<string, [Record<string, unknown>, RequestInit[]]>> 
     { RULES: { test: createRule({ match: { path: "/other" } }) } },
     [{}],
   ],
+  "under the only rule, which has no match": [
+    { RULES: { test: { limit: 2, window: "1h" } } },
+    [{}, {}, {}, BROWSER],
+  ],
   "with an invalid configuration that fails closed": [
     { RULES: "none", FAIL_CLOSED_ON_BAD_CONFIG: "true" },
     [{}, BROWSER],
