@@ -14,6 +14,7 @@ import type { Call } from "../../worker/operations/call.ts";
 import { Counter } from "../../worker/operations/counter.ts";
 import { limit, peek } from "../../worker/operations/operations.ts";
 import { type CallOutcome, describeAdjustment } from "../../worker/operations/outcome.ts";
+import { decideOrDrain } from "../../worker/operations/overflow.ts";
 import { describeTopUpAmounts, isTopUpAmount } from "../../worker/operations/request-bounds.ts";
 import { requireUsage } from "../../worker/operations/reservation-usage.ts";
 import { reserve, settle } from "../../worker/operations/reservations.ts";
@@ -144,7 +145,7 @@ function toCall(api: LimiterApi, request: LimitRequest, isPeek = false): Call {
     // A counting call that could have passed a limit gets the rule's, as in code.
     ...(api.isBinding && !isPeek && { ignoresLastLimit: true }),
     cost: request.cost && ceilCost(request.cost),
-    overflow: request.drain ? "drain" : undefined,
+    overflow: request.drain ? decideOrDrain : undefined,
   };
 }
 
