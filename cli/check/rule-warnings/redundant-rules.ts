@@ -109,6 +109,9 @@ function getMaxAllowedInWindow(other: Rule, rule: Rule): number {
   if (calendar !== undefined && isSameCalendar(calendar, rule.calendar)) {
     return other.limit;
   }
+  if (rule.calendar?.unit === "forever") {
+    return calendar?.unit === "forever" ? other.limit : Number.POSITIVE_INFINITY;
+  }
   const windowRatio =
     rule.window / (calendar === undefined ? other.window : MIN_WINDOW_LENGTH[calendar.unit]);
   const nested = rule.window % other.window === 0 || other.window % rule.window === 0;

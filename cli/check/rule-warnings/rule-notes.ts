@@ -55,6 +55,9 @@ function describeShortBan(rule: Rule): string | undefined {
   if (blockFor === undefined || atOnce === true || limit === 0 || action.kind === "tag") {
     return undefined;
   }
+  if (rule.calendar?.unit === "forever") {
+    return 'has a ban, but a ban does not reset the counter. Under the window "forever", a retry after the ban starts another one';
+  }
   const { refillsEvenly, hasFixedWindows } = ALGORITHMS[algorithm];
   const recoveryMs = refillsEvenly ? durationMs(Math.ceil((window * cost) / limit / 1_000) * 1_000) : window;
   if (blockFor >= recoveryMs) {

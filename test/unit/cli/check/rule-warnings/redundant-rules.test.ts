@@ -26,6 +26,12 @@ describe("a rule", () => {
   const FIXED = { algorithm: "fixed-window" };
   const BUCKET = { algorithm: "token-bucket" };
 
+  test("that never refills is redundant only beside another such rule", () => {
+    const total = { limit: 10_000, window: "forever" };
+    expect(isRedundant(total, { limit: 10, window: "month" })).toBe(false);
+    expect(isRedundant(total, { limit: 10, window: "forever" })).toBe(true);
+  });
+
   test.each([
     ["fixed windows, which need twice the limit", { ...FIXED, limit: 40 }, FIXED, 40],
     ["clock-aligned fixed windows", { ...FIXED, ...CLOCK }, { ...FIXED, ...CLOCK }, 20],
