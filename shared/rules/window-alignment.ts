@@ -1,6 +1,6 @@
 /** Determines where a key's windows begin and end under a rule. */
 
-import { getCalendarAlignment } from "../calendar.ts";
+import { getCalendarAlignment, getCalendarWindow } from "../calendar.ts";
 import { after, durationMs, type EpochMs, type WindowAlignment, windowAt, windowEnd } from "../time.ts";
 import type { Rule } from "./rule.ts";
 
@@ -28,6 +28,9 @@ export function getKeyWindowEnd(
 ): EpochMs {
   if (rule.align === "first-request") {
     return after(at, rule.window);
+  }
+  if (rule.calendar !== undefined) {
+    return getCalendarWindow(rule.calendar, at).end;
   }
   const alignment = getWindowAlignment(rule, tagLo, at);
   return windowEnd(alignment, windowAt(alignment, at));

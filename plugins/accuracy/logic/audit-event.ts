@@ -13,7 +13,9 @@ import type { EpochMs } from "../../../shared/time.ts";
 export function buildAuditEvent(part: RulePart, isDenied: boolean, now: EpochMs): AuditEvent | undefined {
   const { index, limits, hi, lo, cost, settled, client } = part;
   const { rule, capacity, change, codeLimit } = limits;
-  if (dependsOnResponse(rule) || rule.waitMax !== undefined) {
+  // An auditor judges a window when it ends, and knows only one window for each rule.
+  const hasNoFixedEnd = rule.calendar?.unit === "forever" || rule.windows !== undefined;
+  if (dependsOnResponse(rule) || rule.waitMax !== undefined || hasNoFixedEnd) {
     return undefined;
   }
   if (getClientWindow(part).calendar?.anchor !== undefined || cost > capacity) {
