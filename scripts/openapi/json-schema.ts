@@ -37,6 +37,12 @@ export function describeFields<Entries extends v.ObjectEntries>(
 
 const toRef = (name: string): string => `#/components/schemas/${name}`;
 
+/** The converter stops at a transformation, so it misses the pattern of a duration, which follows one. */
+function findPattern(step: object): { pattern?: string } | undefined {
+  const { pipe = [], metadata } = step as { pipe?: object[]; metadata?: { pattern?: string } };
+  return metadata?.pattern === undefined ? pipe.map(findPattern).find(Boolean) : metadata;
+}
+
 /** The converter throws on a constraint that it cannot express, so none is lost unnoticed. */
 const CONFIG: ConversionConfig = {
   target: "draft-2020-12",
@@ -45,10 +51,17 @@ const CONFIG: ConversionConfig = {
   ignoreActions: ["check"],
   overrideRef: ({ referenceId }) => toRef(referenceId),
   // Code generators understand these equivalent forms better.
-  overrideSchema({ valibotSchema: { type }, jsonSchema }) {
+  overrideSchema({ valibotSchema, jsonSchema }) {
+    const { type, options = [] } = valibotSchema as { type: string; options?: object[] };
     const { anyOf, const: literal, propertyNames: _, required, ...rest } = jsonSchema;
     if (type === "union") {
-      return { ...rest, oneOf: anyOf ?? [] };
+      return {
+        ...rest,
+        oneOf: (anyOf ?? []).map((option, index) => ({
+          ...(option as object),
+          ...findPattern(options[index] ?? {}),
+        })),
+      };
     }
     if (typeof literal === "boolean") {
       return { ...rest, type: "boolean" };

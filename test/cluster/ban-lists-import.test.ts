@@ -65,9 +65,9 @@ it("sets overrides from a spreadsheet, and groups the lines that have the same m
 });
 
 it("imports nothing if the bans would last too long", async () => {
-  expect(await worker.runCli(["import", "-", "--rule", "login", "--for", "31d"], "192.0.2.1")).toEqual({
+  expect(await worker.runCli(["import", "-", "--rule", "login", "--for", "3654d"], "192.0.2.1")).toEqual({
     code: 1,
     stdout: "",
-    stderr: expect.stringContaining("--for: expected whole seconds from 1s to 30d"),
+    stderr: expect.stringContaining("--for: expected whole seconds from 1s to 3653d"),
   });
 });

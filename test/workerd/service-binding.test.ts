@@ -28,6 +28,17 @@ const ONE_USED = {
   quotas: [QUOTA],
 };
 
+it("an override and a ban can last ten years", async () => {
+  await freshBinding({ RULES: { api: { match: false, limit: 3, window: "month", deadline: "10s" } } });
+  const key = newKey();
+  await limiter.override("api", key, { limit: 50, seconds: "3653d" });
+  expect(await limiter.limit({ rule: "api", key })).toMatchObject({ success: true, limit: 50 });
+
+  await limiter.block("api", key, "3653d");
+  const { retryAfter } = await limiter.peek({ rule: "api", key });
+  expect(Math.round(retryAfter / 86_400)).toBe(3_653);
+});
+
 describe.each([false, true])("the fields limit and ip, with exact: %s", (exact) => {
   const rule = exact ? "exact" : "leased";
   beforeEach(async () => {
@@ -256,12 +267,12 @@ describe("errors of the service binding", () => {
     [
       "a block without a duration",
       () => untyped.block("login", "a"),
-      'seconds: expected an integer from 1 to 2592000, or "forever", got nothing',
+      'seconds: expected an integer from 1 to 2592000, a duration with a unit up to "3653d", or "forever", got nothing',
     ],
     [
       "a block with an object as its duration",
       () => untyped.block("login", "a", { seconds: 5 }),
-      '2592000, or "forever", got an object',
+      '"3653d", or "forever", got an object',
     ],
     [
       "an override without a limit",

@@ -6,7 +6,7 @@ import { quote } from "../../shared/quote.ts";
 import type { DurationMs } from "../../shared/time.ts";
 import { BadRequest } from "../engine/errors.ts";
 import type { Seconds } from "../operations/commands/command-types.ts";
-import { BLOCK_SECONDS_MAX, OVERRIDE_SECONDS_MAX } from "../operations/request-bounds.ts";
+import { BLOCK_SECONDS_MAX, OTHER_DURATIONS, OVERRIDE_SECONDS_MAX } from "../operations/request-bounds.ts";
 import { describeRange, EXPECTED, parseInput } from "./parse-input.ts";
 import {
   blockSchema,
@@ -97,7 +97,7 @@ export const parseForgetRequest = (
 /** Validates a bare key. */
 export const parseKey = (key: unknown): string => parseInput(keySchema, { key }).key;
 
-/** Parses `{ seconds, replace?, confirm?, reason? }`. A ban lasts from 1 second to 30 days, or "forever". */
+/** Parses `{ seconds, replace?, confirm?, reason? }`. */
 export const parseBlock = (
   input: unknown,
 ): {
@@ -115,7 +115,7 @@ export const parseOverride = (
 ): { readonly limit: number | "unlimited"; readonly seconds: Seconds; readonly reason?: string | null } =>
   parseInput(overrideSchema, input, {
     limit: OVERRIDE_LIMIT,
-    seconds: `${describeRange(1, OVERRIDE_SECONDS_MAX)}, or "forever"`,
+    seconds: `${describeRange(1, OVERRIDE_SECONDS_MAX)}${OTHER_DURATIONS}`,
   });
 
 /**

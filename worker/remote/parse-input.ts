@@ -13,6 +13,7 @@ import {
   COUNT_MAX,
   HOLD_MS_MAX,
   KEY_TEXT_MAX,
+  OTHER_DURATIONS,
   WAIT_MS_MAX,
   WHO_MAX,
 } from "../operations/request-bounds.ts";
@@ -43,7 +44,7 @@ export const EXPECTED: Expectations = {
   all: `a list of 1 to ${BATCH_REQUESTS_MAX} requests`,
   requests: `a list of 1 to ${BATCH_REQUESTS_MAX} requests`,
   limit: describeRange(0, COUNT_MAX),
-  seconds: `${describeRange(1, BLOCK_SECONDS_MAX)}, or "forever"`,
+  seconds: `${describeRange(1, BLOCK_SECONDS_MAX)}${OTHER_DURATIONS}`,
   block_for: 'a duration from "1s" to "30d"',
   mode: '"shadow" or "off"',
   confirm: "true, or the number from the 409 response",

@@ -6,7 +6,9 @@
 import * as v from "valibot";
 import { BULK_CHANGE_MAX } from "../../shared/protocol/bulk-change.ts";
 import { IDEMPOTENCY_KEY_LENGTH_MAX } from "../../shared/protocol/commands.ts";
+import { ENTRY_DURATION_MAX } from "../../shared/protocol/list-entries.ts";
 import { BLOCK_FOR_MAX, BLOCK_FOR_MIN, durationSchema } from "../../shared/rules/parsing/rule-schema.ts";
+import { durationMs } from "../../shared/time.ts";
 import { KEY_HASH_PATTERN } from "../engine/owners/named-key.ts";
 import { MULTI_RECEIPT } from "../operations/multi-receipt.ts";
 import {
@@ -98,7 +100,11 @@ export const forgetRequestSchema = v.strictObject({
   who: clientFields.who,
 });
 
-const secondsUpTo = (max: number) => v.union([integerUpTo(max), v.literal("forever")]);
+const durationInSeconds = v.pipe(
+  durationSchema(BLOCK_FOR_MIN, durationMs(ENTRY_DURATION_MAX)),
+  v.transform((length) => length / 1_000),
+);
+const secondsUpTo = (max: number) => v.union([integerUpTo(max), v.literal("forever"), durationInSeconds]);
 /** It has no bounds, because `shortenReason` makes any text fit. */
 const reason = v.exactOptional(v.nullable(v.string()));
 const replace = v.exactOptional(v.boolean());

@@ -2,7 +2,12 @@
 
 import { FOREVER, isForever } from "../../../shared/forever.ts";
 import type { CommandAction } from "../../../shared/protocol/commands.ts";
-import type { ImportRequest, ListName, Stamp } from "../../../shared/protocol/list-entries.ts";
+import {
+  ENTRY_DURATION_MAX,
+  type ImportRequest,
+  type ListName,
+  type Stamp,
+} from "../../../shared/protocol/list-entries.ts";
 import { isNetworkHash, type NetworkCommand } from "../../../shared/protocol/network-bans.ts";
 import { quote } from "../../../shared/quote.ts";
 import { isWithinClient, parseNetwork } from "../../../shared/rules/lists/network.ts";
@@ -33,7 +38,6 @@ import {
 } from "../../../worker/operations/commands/ineffective-commands.ts";
 import { assertOverrideFits } from "../../../worker/operations/commands/send-command.ts";
 import { Counter, lookUp } from "../../../worker/operations/counter.ts";
-import { BLOCK_SECONDS_MAX, OVERRIDE_SECONDS_MAX } from "../../../worker/operations/request-bounds.ts";
 import { OVERRIDE_LIMIT } from "../../../worker/remote/command-request.ts";
 import { parseInput } from "../../../worker/remote/parse-input.ts";
 import { parseDate } from "../../common/dates.ts";
@@ -87,7 +91,7 @@ export function planEntry(
 ): readonly (Job | NetworkJob)[] {
   const { list } = position;
   const entry: Entry = parseInput(list === "blocks" ? blockEntrySchema : overrideEntrySchema, item, EXPECTED);
-  const until = parseEnd(list, entry.until);
+  const until = parseEnd(entry.until);
   // An owner refuses an entry that has ended by its own clock.
   if (until <= Date.now() + CLOCK_SKEW_MAX) {
     return [];
@@ -233,7 +237,7 @@ function assertPreviousKey(
   );
 }
 
-function parseEnd(list: ListName, value: number | string): EpochMs {
+function parseEnd(value: number | string): EpochMs {
   if (value === "forever") {
     return FOREVER;
   }
@@ -244,10 +248,9 @@ function parseEnd(list: ListName, value: number | string): EpochMs {
   if (isForever(until)) {
     return FOREVER;
   }
-  const days = (list === "blocks" ? BLOCK_SECONDS_MAX : OVERRIDE_SECONDS_MAX) / 86_400;
-  if (until > Date.now() + days * 86_400_000) {
+  if (until > Date.now() + ENTRY_DURATION_MAX) {
     throw new BadRequest(
-      `until: expected "forever" or a time within the next ${days} days, got ${quote(value)}`,
+      `until: expected "forever" or a time within the next ten years, got ${quote(value)}`,
     );
   }
   return epochMs(until);

@@ -5,6 +5,7 @@ import type { CommandResult } from "../../../shared/protocol/command-result.ts";
 import type { AttributedRuleChange } from "../../../shared/protocol/manual-change.ts";
 import { LIMIT_MAX, LIMIT_TIMES_WINDOW_MAX } from "../../../shared/rules/bounds/limit-max.ts";
 import { replaceUnlimited, reviveUnlimited } from "../../../shared/unlimited.ts";
+import { encodeSeconds } from "../../../worker/operations/request-bounds.ts";
 import type { BulkChangeResult, FoundClient, LiveRule } from "../../api/logic/dashboard-stream.ts";
 import type { BanHints, StatusRequest, StatusResult } from "../../api/logic/status-query.ts";
 import type { SelectedClient } from "./clients/selected-client.ts";
@@ -239,7 +240,9 @@ export async function changeRule(
 const buildPostInit = ({ token }: ApiAccess, body: object): RequestInit => ({
   method: "POST",
   headers: { authorization: `Bearer ${token}` },
-  body: JSON.stringify(body, replaceUnlimited),
+  body: JSON.stringify(body, (name, value) =>
+    name === "seconds" ? encodeSeconds(value) : replaceUnlimited(name, value),
+  ),
 });
 
 const postJson = (access: ApiAccess, path: string, body: object): Promise<unknown> =>

@@ -12,9 +12,9 @@ import {
   isCreditMark,
 } from "../../protocol/commands.ts";
 import { getEntryId } from "../../protocol/entries.ts";
+import { ENTRY_DURATION_MAX } from "../../protocol/list-entries.ts";
 import { getMaxLimit } from "../../rules/bounds/capacity.ts";
-import type { DurationMs } from "../../time.ts";
-import { after, durationMs, type EpochMs, later, NEVER } from "../../time.ts";
+import { CLOCK_SKEW_MAX, type EpochMs, later, NEVER } from "../../time.ts";
 import { UNLIMITED } from "../../unlimited.ts";
 import { type Account, getBannedUntil, type Override } from "../account.ts";
 import { inspectAccount, peek } from "../account-status.ts";
@@ -56,13 +56,6 @@ import {
   replyUnchanged,
   type StateBeforeChange,
 } from "./steps.ts";
-
-/**
- * How far in the future a manual block or override may end, unless it is permanent. With the two windows that
- * follow, the row lives up to 150 days.
- */
-export const BLOCK_MAX: DurationMs = durationMs(90 * 86_400_000);
-export const OVERRIDE_MAX: DurationMs = durationMs(90 * 86_400_000);
 
 export function handlePeek(
   account: Account,
@@ -196,7 +189,7 @@ export function handleBlock(
   action: ActionByKind<"block">,
   now: EpochMs,
 ): CommandOutcome {
-  const error = validateEndTime(action.until, BLOCK_MAX, now);
+  const error = validateEndTime(action.until, now);
   if (error !== undefined) {
     return refuse(error);
   }
@@ -396,12 +389,12 @@ function getRefundTriggers(
   return bannedUntil > now ? {} : undefined;
 }
 
-function validateEndTime(until: EpochMs, maxMs: DurationMs, now: EpochMs): CommandRefusal | undefined {
+function validateEndTime(until: EpochMs, now: EpochMs): CommandRefusal | undefined {
   // A command that arrives this late would cancel commands that were issued after it.
   if (until <= now) {
     return "until-passed";
   }
-  return until > after(now, maxMs) && until !== FOREVER ? "until-too-far" : undefined;
+  return until > now + ENTRY_DURATION_MAX + CLOCK_SKEW_MAX && until !== FOREVER ? "until-too-far" : undefined;
 }
 
 function validateOverride(
@@ -410,5 +403,5 @@ function validateOverride(
   now: EpochMs,
 ): CommandRefusal | undefined {
   const isTooLarge = limit !== UNLIMITED && limit > getMaxLimit(policy, policy.grid.lengthMs);
-  return validateEndTime(until, OVERRIDE_MAX, now) ?? (isTooLarge ? "limit-too-large" : undefined);
+  return validateEndTime(until, now) ?? (isTooLarge ? "limit-too-large" : undefined);
 }

@@ -95,7 +95,7 @@ describe("createLimiter", () => {
   it.each([
     [["override", "api", "ann", -1, "1h"], /^limit: expected/],
     [["override", "api", "ann", null, "1h"], /^limit: expected a number/],
-    [["override", "api", "ann", 5, "91d"], /^duration: expected .* to 90d, or "forever", got "91d"/],
+    [["override", "api", "ann", 5, "3654d"], /^duration: expected .* to 3653d, or "forever", got "3654d"/],
     [["override", "api", "ann", 5, 0], /^duration: expected/],
     [["block", "api", "ann", "always"], /^duration: expected .* or "forever"/],
     [["block", "api", "ann", "1h", { who: "" }], /^who: expected a name/],
@@ -199,7 +199,7 @@ describe("an import", () => {
         { rule, key: "kept", until },
         { rule, key: "ended", until: now() - DAY },
         { rule: "nope", key: "a", until },
-        { rule, key: "a", until: now() + 31 * DAY },
+        { rule, key: "a", until: now() + 3_654 * DAY },
         { rule, key: "a", until: Math.floor(until / 1_000) },
         { rule, key: "203.0.113.999", until },
         { rule, until },
@@ -221,7 +221,7 @@ describe("an import", () => {
     });
     const failed = [
       fail(3, /^unknown rule "nope"/, "blocks", "unknown-rule"),
-      fail(4, /^until: .* within the next 30 days/),
+      fail(4, /^until: .* within the next ten years/),
       fail(5, /^until: expected "forever", Unix time in milliseconds/),
       fail(6, /^key: the rule "api" expects an IP address/),
       fail(7, /^expected "key", or the "hash" and "hashId"/),

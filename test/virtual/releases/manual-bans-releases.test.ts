@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { REGIONS } from "../../../shared/places/region.ts";
 import { PREVIOUS } from "../../previous-release.ts";
-import { deploy, HOUR, MINUTE, SECOND } from "../support/deployment.ts";
+import { DAY, deploy, HOUR, MINUTE, SECOND } from "../support/deployment.ts";
 import { ADMIN_TOKEN, createFrontEnds } from "../support/front-ends.ts";
 import { COMMITS, loadRecording } from "./recording.ts";
 
@@ -34,6 +34,36 @@ it.skipIf(PREVIOUS === undefined)(
     expect([await isAllowedAfter(23 * HOUR), await isAllowedAfter(2 * HOUR)]).toEqual([false, true]);
   },
 );
+
+describe.skipIf(PREVIOUS === undefined)("entries of more than 90 days", () => {
+  it("are refused by an owner of 0.11.0, with a clear error", async () => {
+    const { site, code, isAllowedAfter } = await start();
+    await site.redeployObjects({ source: PREVIOUS });
+    const refusal = { message: expect.stringContaining("longer than the key's owner accepts") };
+    expect(await code("block", "login", "ann", "365d")).toMatchObject(refusal);
+    expect(await code("override", "login", "ann", 0, "365d")).toMatchObject(refusal);
+    expect(await isAllowedAfter(MINUTE)).toBe(true);
+  });
+
+  it("last until their end after a rollback, also under another id", async () => {
+    const { site, code } = await start();
+    await code("block", "login", "ann", "400d");
+    await code("block", "login", "198.51.100.0/24", "400d", { network: true });
+    await code("override", "login", "bob", 50, "400d");
+    await site.advance(MINUTE);
+    await site.redeploy({ source: PREVIOUS, rules: { login: { ...rules.login, owners: 4 } } });
+
+    for (const [days, success, limit] of [
+      [399, false, 50],
+      [2, true, 3],
+    ] as const) {
+      await site.advance(days * DAY);
+      expect(await code("limit", "login", "ann")).toMatchObject({ success });
+      expect(await code("limit", "login", "198.51.100.7")).toMatchObject({ success });
+      expect(await code("limit", "login", "bob")).toMatchObject({ limit });
+    }
+  });
+});
 
 describe.skipIf(PREVIOUS === undefined)("bans under a rule with a local allowance", () => {
   async function startBans(source: string | undefined) {

@@ -194,6 +194,7 @@ export const DURATIONS: readonly (readonly [seconds: number, label: string])[] =
 export const ENTRY_DURATIONS: readonly (readonly [ActionDuration, string])[] = [
   ...DURATIONS,
   [2_592_000, "30 days"],
+  [31_536_000, "1 year"],
   ["forever", "Forever"],
 ];
 

@@ -18,8 +18,10 @@ it.each(listOperations(DOCUMENT))(
 
 it("the OpenAPI document has the same numeric ranges as the request validators", () => {
   const schema = { $ref: "#/components/schemas/BlockRequest" };
-  const isValid = (seconds: number) => findDifferences(schema, { rule: "a", key: "b", seconds }) === "";
+  const isValid = (seconds: number | string) =>
+    findDifferences(schema, { rule: "a", key: "b", seconds }) === "";
   expect([0, 1, 1.5, 2_592_000, 2_592_001].map(isValid)).toEqual([false, true, false, true, false]);
+  expect(["365d", "forever", "365"].map(isValid)).toEqual([true, true, false]);
 });
 
 it("a reservation under several rules is cancelled with the number 0, which the API accepts", () => {

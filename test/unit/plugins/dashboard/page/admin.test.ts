@@ -15,3 +15,11 @@ it("an action returns the API's warning, so that the operator sees it", async ()
     },
   );
 });
+
+it("sends a year with a unit, because the API refuses such a bare number", async () => {
+  const fetch = vi.fn(async (_: string, __: RequestInit) => Response.json({ accounts: [] }));
+  vi.stubGlobal("fetch", fetch);
+  const client = { rule: "api", key: "ann" } as Parameters<typeof executeAction>[1];
+  await executeAction({ base: "/", token: "secret" }, client, { kind: "block", seconds: 31_536_000 });
+  expect(JSON.parse(String(fetch.mock.calls[0]?.[1].body))).toMatchObject({ seconds: "31536000s" });
+});

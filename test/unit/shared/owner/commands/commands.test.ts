@@ -7,11 +7,10 @@ import { Feed } from "../../../../../shared/hub/feed.ts";
 import { BlockState } from "../../../../../shared/isolate/bans/blocks.ts";
 import { LocalLimits } from "../../../../../shared/isolate/clients/local-limits.ts";
 import { getBannedUntil } from "../../../../../shared/owner/account.ts";
-import { BLOCK_MAX, OVERRIDE_MAX } from "../../../../../shared/owner/commands/handlers.ts";
 import { getAccountExpiry } from "../../../../../shared/owner/leases/lease-requests.ts";
-import { ROW_RETENTION_MAX } from "../../../../../shared/owner/row.ts";
 import { retainAnnouncement } from "../../../../../shared/protocol/announcements.ts";
 import type { CommandAction } from "../../../../../shared/protocol/commands.ts";
+import { ENTRY_DURATION_MAX } from "../../../../../shared/protocol/list-entries.ts";
 import type { Announcement } from "../../../../../shared/protocol/messages.ts";
 import type { RulePolicy } from "../../../../../shared/protocol/policy.ts";
 import { AUTO_LEASE_FRACTION } from "../../../../../shared/rules/policy.ts";
@@ -530,10 +529,14 @@ describe("a command", () => {
   it.each<[string, CommandAction, string]>([
     ["a ban that has already ended", { kind: "block", until: T0 }, "until-passed"],
     ["an override that has already ended", { kind: "override", limit: 1, until: T0 }, "until-passed"],
-    ["a ban for longer than BLOCK_MAX", { kind: "block", until: at(BLOCK_MAX + 1) }, "until-too-far"],
     [
-      "an override for longer than OVERRIDE_MAX",
-      { kind: "override", limit: 1, until: at(OVERRIDE_MAX + 1) },
+      "a ban for longer than ten years",
+      { kind: "block", until: at(ENTRY_DURATION_MAX + 1_001) },
+      "until-too-far",
+    ],
+    [
+      "an override for longer than ten years",
+      { kind: "override", limit: 1, until: at(ENTRY_DURATION_MAX + 1_001) },
       "until-too-far",
     ],
     ["a limit above the maximum", { kind: "override", limit: 10 ** 13 + 1, until: at(1) }, "limit-too-large"],
@@ -557,13 +560,13 @@ describe("a command", () => {
     expect(accounts.size).toBe(0);
   });
 
-  it("keeps the row for less than ROW_RETENTION_MAX, even with the longest ban and override", () => {
+  it("keeps the row until shortly after the longest ban and override", () => {
     const grid = { lengthMs: durationMs(30 * 86_400_000), offsetMs: durationMs(0) };
     const owner = new TestOwner({ algorithm: "token-bucket", limit: 4, grid });
-    owner.command({ kind: "override", limit: 1, until: at(OVERRIDE_MAX) });
-    owner.command({ kind: "block", until: at(BLOCK_MAX) });
+    owner.command({ kind: "override", limit: 1, until: at(ENTRY_DURATION_MAX) });
+    owner.command({ kind: "block", until: at(ENTRY_DURATION_MAX) });
     owner.getReply({ spent: 99, credit: 99, recent: [ago(0, 99)] });
-    expect(getAccountExpiry(owner.account, T0)).toBeGreaterThan(at(OVERRIDE_MAX));
-    expect(getAccountExpiry(owner.account, T0)).toBeLessThan(at(ROW_RETENTION_MAX));
+    expect(getAccountExpiry(owner.account, T0)).toBeGreaterThan(at(ENTRY_DURATION_MAX));
+    expect(getAccountExpiry(owner.account, T0)).toBeLessThan(at(ENTRY_DURATION_MAX + 3 * grid.lengthMs));
   });
 });
