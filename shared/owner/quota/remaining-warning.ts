@@ -10,7 +10,7 @@ import { ALGORITHMS } from "../../algorithms/table.ts";
 import type { QuotaWarning } from "../../protocol/quota-warning.ts";
 import { getCapacity } from "../../rules/bounds/capacity.ts";
 import { sumCosts } from "../../spending.ts";
-import { type EpochMs, later, soonest } from "../../time.ts";
+import { type EpochMs, earlier, later, soonest } from "../../time.ts";
 import type { Account } from "../account.ts";
 import {
   countUsage,
@@ -53,15 +53,26 @@ export function renewMarks(account: Account, now: EpochMs): void {
   const period = { limit: getRequestLimit(account), until: getPeriodEnd(policy, now) };
   const marks = { ...period, top: first, lower: first, at: now, ...account.marks };
 
-  const isNewPeriod = getPeriodEnd(policy, marks.at) <= now;
+  // If plans have different windows, a new period of the highest plan need not be one for the others.
+  const isLowerPlan = period.limit < marks.limit;
+  const isNewPeriod = getPeriodEnd(policy, marks.at) <= now && (isLowerPlan || policy.windows === undefined);
   if (isNewPeriod) {
     marks.lower = Math.max(marks.lower, remaining);
     // Under other algorithms, quota returns gradually. Levels are rearmed from one window after the last warning on.
     marks.at = ALGORITHMS[policy.algorithm].hasFixedWindows ? now : marks.at;
   }
-  const renewsTop =
-    period.limit > marks.limit || marks.until <= now || (isNewPeriod && period.limit === marks.limit);
-  account.marks = renewsTop ? { ...marks, ...period, top: Math.max(marks.top, remaining) } : marks;
+
+  if (isLowerPlan) {
+    // A level above the whole quota of this plan is not meant for it. The request may also just be outdated.
+    marks.lower = Math.min(marks.lower, quota);
+  } else {
+    // An anchor or the end of an override can shorten the period.
+    marks.until = earlier(marks.until, period.until);
+  }
+
+  const renewsTop = period.limit > marks.limit || marks.until <= now || (isNewPeriod && !isLowerPlan);
+  const top = Math.max(isLowerPlan ? marks.lower : marks.top, remaining);
+  account.marks = renewsTop ? { ...marks, ...period, top } : marks;
 }
 
 /**

@@ -219,6 +219,77 @@ it.each([{}, { algorithm: "token-bucket" }])(
   },
 );
 
+describe("with plans that have their own windows", () => {
+  const limits = { free: { limit: 3, window: "day" }, trial: { limit: 500, window: "forever" }, pro: 2_000 };
+  beforeEach(() => deployRule({ limits, warn_remaining: [100, 1] }));
+
+  it("warns about a daily plan every day", async () => {
+    for (const _ of [1, 2]) {
+      await spend(2, "free");
+      await spend(1, "free");
+      expect(await takeWarnings()).toEqual([1]);
+      await advance(DAY);
+    }
+  });
+
+  it("a request with an outdated daily plan neither sends nor uses up a level above that plan's quota", async () => {
+    await spend(300, "pro");
+    await advance(DAY);
+    await spend(1, "free");
+    expect(await takeWarnings()).toEqual([]);
+    await spend(1_599, "pro");
+    expect(await takeWarnings()).toEqual([100]);
+  });
+
+  it("sends no such level after a lasting downgrade either", async () => {
+    await spend(300, "pro");
+    for (const days of [1, 31]) {
+      await advance(days * DAY);
+      await spend(1, "free");
+    }
+    expect(await takeWarnings()).toEqual([]);
+  });
+
+  it("a return to the monthly plan rearms nothing, also on later days", async () => {
+    await buy(100, { plan: "pro" });
+    await spend(2_000, "pro");
+    expect(await takeWarnings()).toEqual([100]);
+    for (const _ of [1, 2]) {
+      await advance(DAY);
+      await spend(1, "free");
+      await spend(1, "pro");
+      expect(await takeWarnings()).toEqual([]);
+    }
+  });
+
+  it("a return to the trial rearms nothing, also in later months", async () => {
+    await spend(450, "trial");
+    expect(await takeWarnings()).toEqual([50]);
+    for (const _ of [1, 2]) {
+      await spend(1, "pro");
+      await advance(31 * DAY);
+      await spend(1, "trial");
+      expect(await takeWarnings()).toEqual([]);
+    }
+  });
+});
+
+it('under the window "forever", only a purchase or a higher limit rearms a level', async () => {
+  await deployRule({ window: "forever" });
+  await spend(950);
+  expect(await takeWarnings()).toEqual([50]);
+  await code("refund", "api", "acme", { cost: 200 });
+  await advance(400 * DAY);
+  await spend(200);
+  expect(await takeWarnings()).toEqual([]);
+
+  await buy(500);
+  await spend(460);
+  expect(await takeWarnings()).toEqual([90]);
+  await spend(1_000, "pro");
+  expect(await takeWarnings()).toEqual([90]);
+});
+
 describe("with leases", () => {
   /** Sends requests quickly enough for leases, and returns how many calls the owner got. */
   async function sendQuickly(count: number, pops: readonly string[]): Promise<number> {
@@ -233,11 +304,21 @@ describe("with leases", () => {
   it.each([[["LHR"]], [POPS]])("warns at the request that reaches the level, in %j", async (pops) => {
     await deployRule({ limit: 10_000, warn_remaining: 9_500 });
     expect(await sendQuickly(499, pops)).toBeLessThan(250);
-    await advance(2 * SECOND);
     expect(warnings).toEqual([]);
     await sendQuickly(1, pops);
+    // An isolate would report a spent lease soon afterwards, but only if it still runs.
+    getSite().evictIsolates();
     await advance(2 * SECOND);
-    expect(warnings).toMatchObject([{ remaining: 9_500 }]);
+    expect(warnings).toMatchObject([{ level: 9_500 }]);
+  });
+
+  it("does not wait for the report of an evicted isolate", async () => {
+    await deployRule({ limit: 10_000, warn_remaining: 5_000 });
+    await sendQuickly(100, ["LHR"]);
+    getSite().evictIsolates();
+    await code("limit", "api", "acme", { cost: 4_900 });
+    await advance(5 * SECOND);
+    expect(warnings).toMatchObject([{ remaining: (await code("peek", "api", "acme")).remaining }]);
   });
 
   it.each([
