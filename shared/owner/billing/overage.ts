@@ -51,8 +51,13 @@ function lowerOverage(account: Account, record: Overage, amount: number): void {
 }
 
 /** Cancels up to `cost` of the overage of the period that contains `at`, and returns how much that is. */
-export function cancelOverage(account: Account, at: EpochMs, cost: number, now: EpochMs): number {
-  let cancelled = 0;
+export function cancelOverage(
+  account: Account,
+  at: EpochMs,
+  cost: number,
+  now: EpochMs,
+): [total: number, cleared: number] {
+  let [cancelled, cleared] = [0, 0];
   for (const record of account.overage?.filter((one) => contains(one, at)).reverse() ?? []) {
     const amount = Math.min(record.amount, cost - cancelled);
     if (account.topUp?.base !== undefined && record === findCounted(account, now)) {
@@ -60,8 +65,9 @@ export function cancelOverage(account: Account, at: EpochMs, cost: number, now: 
     }
     lowerOverage(account, record, amount);
     cancelled += amount;
+    cleared += record.isCleared ? amount : 0;
   }
-  return cancelled;
+  return [cancelled, cleared];
 }
 
 /**

@@ -26,7 +26,7 @@ import { getLastUsableAt, type LeaseRecord } from "../leases/leases.ts";
 import { getAlgorithm, refundUsage, refundUsageAt } from "../quota/algorithms.ts";
 import { chargeAccount, rechargeDebt } from "../quota/charges.ts";
 import { alignChargeTime } from "../quota/first-request-window.ts";
-import { getDroppedCost } from "../quota/plan-window.ts";
+import { getDroppedCredits } from "../quota/plan-window.ts";
 import { countUsage, getPeriodEnd, getQuota, getUsedQuota } from "../quota/quota.ts";
 import { rearmWarnings } from "../quota/warning.ts";
 import { recordIdempotencyKey } from "./idempotency.ts";
@@ -216,7 +216,13 @@ export function applyRefund(
   }
 
   notePrepaid(account, now);
-  const logged = cost - getDroppedCost(account, { at, cost });
+  const count = countUsage(account, [], now);
+  const paid = Math.max(0, cost - (isCurrent ? getDebt(account, now) : 0));
+  const [overage, cleared] = cancelOverage(account, at, paid, now);
+
+  // Overage and credits from another plan's window have left the log.
+  const droppedOverage = policy.windows ? cleared : 0;
+  const logged = cost - droppedOverage - getDroppedCredits(account, { at, cost: paid - overage });
   const lowerLog = (): void => {
     // In the current period, the newest usage is a debt, if there is one. Another plan's window may need the exact entry.
     const isNewest = hasFixedWindows && isCurrent && (!policy.windows || getDebt(account, now) > 0);
@@ -226,21 +232,14 @@ export function applyRefund(
       refundUsageAt(account.slots, { at, cost: logged }, getQuota(account), now);
     }
   };
-  const count = countUsage(account, [], now);
-  const overage = cancelOverage(
-    account,
-    at,
-    Math.max(0, cost - (isCurrent ? getDebt(account, now) : 0)),
-    now,
-  );
-  refundCredits(account, { at, cost }, lowerLog, now, overage);
+  refundCredits(account, { at, cost: cost - droppedOverage }, lowerLog, now, overage - droppedOverage);
   const rest = countUsage(account, [], now);
   account.carried &&= { ...account.carried, amount: Math.min(account.carried.amount, rest) };
 
   // The counter cannot say how much usage there was once that has expired, or has been reset.
   const mayHaveExpired = chargedAt !== undefined && (!isCurrent || refillsEvenly);
   const refunded = Math.max(
-    count - rest,
+    count - rest + cost - logged,
     overage - notePrepaid(account, now),
     refundable ?? (mayHaveExpired ? cost : 0),
   );

@@ -102,13 +102,18 @@ function settleHold(account: Account, { slot, cost, at }: EndedSlot, now: EpochM
   const price = Math.max(0, cost - getOwnShare(slot));
   const [spent, unused] = splitLots(slot.credits ?? [], price);
   account.credits = { ...credits, ...deposit(credits, unused, now) };
-  const period = credits.periods.find((candidate) => contains(candidate, slot.heldAt));
+  // If plans have different windows, a longer one has to count the cost even after a shorter one has ended.
+  const { policy } = account;
+  const current = credits.periods.at(-1);
+  const period =
+    credits.periods.find((candidate) => contains(candidate, slot.heldAt)) ?? (policy.windows && current);
   if (period === undefined) {
     return slot.heldAt;
   }
-  const isCurrent = period === credits.periods.at(-1);
-  if (isCurrent && cost > 0) {
-    getAlgorithm(account.policy).add(account.slots, { at, cost }, account.policy, now);
+  const isCurrent = period === current;
+  const charge = { at: earlier(at, epochMs(period.end - 1)), cost: isCurrent ? cost : cost - price };
+  if (charge.cost > 0 && (isCurrent || policy.windows)) {
+    getAlgorithm(policy).add(account.slots, charge, policy, now);
   }
   const usage = measure(account, { ...period, logged: period.logged + cost }, isCurrent);
   account.credits = replacePeriod(account.credits, period, {
@@ -118,7 +123,7 @@ function settleHold(account: Account, { slot, cost, at }: EndedSlot, now: EpochM
     paid: appendLots(period.paid, spent),
     returnable: period.returnable + price,
   });
-  return earlier(at, epochMs(period.end - 1));
+  return charge.at;
 }
 
 /** Returns credits that were spent while the period's own quota was only reserved, and charges that quota instead. */

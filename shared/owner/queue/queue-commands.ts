@@ -10,7 +10,16 @@ import { REVOKE_TIMEOUT, type StatedLimit } from "../../protocol/messages.ts";
 import { getCapacity } from "../../rules/bounds/capacity.ts";
 import { getDefaultHold } from "../../rules/costs/default-hold.ts";
 import { LIMIT_MAX } from "../../rules/parsing/rule-schema.ts";
-import { after, between, type DurationMs, durationMs, type EpochMs, earlier, later, NEVER } from "../../time.ts";
+import {
+  after,
+  between,
+  type DurationMs,
+  durationMs,
+  type EpochMs,
+  earlier,
+  later,
+  NEVER,
+} from "../../time.ts";
 import { type Account, getBannedUntil } from "../account.ts";
 import { addFigures, notePrepaid } from "../billing/payments.ts";
 import { sumLots } from "../credits/balance.ts";
@@ -20,6 +29,7 @@ import { holdCredits } from "../credits/reservations.ts";
 import { createQuotaProbe } from "../leases/grant.ts";
 import { type AccountStep, EMPTY_STEP, servePending } from "../leases/lease-requests.ts";
 import { advanceAccount, chargeAccount, chargeSlots, rechargeDebt } from "../quota/charges.ts";
+import { getDroppedCredits } from "../quota/plan-window.ts";
 import {
   computeDefaultHold,
   findEarliestFit,
@@ -120,10 +130,16 @@ export function acquireSlot(
   const isRejected = !isWaiting && getBannedUntil(account) <= now;
   const rejectedCosts = [...(step.rejectedCosts ?? []), ...(isRejected ? [cost] : [])];
   const retryAt = keepsWaiting || isQueueFull ? probe.fitsAt(cost) : findFitAfterRelease(account, cost, now);
-  const finality = action.isPart && { isFinal: queue.all.every(({ heldAt }) => after(heldAt, CONTENTION_MAX) <= now) };
+  const finality = action.isPart && {
+    isFinal: queue.all.every(({ heldAt }) => after(heldAt, CONTENTION_MAX) <= now),
+  };
   return {
     step: { ...step, store: step.store || (isNew && isWaiting), rejectedCosts },
-    slotResult: { state: isWaiting ? "waits" : "none", retryAt: getRetryTime(account, cost, retryAt, now), ...finality },
+    slotResult: {
+      state: isWaiting ? "waits" : "none",
+      retryAt: getRetryTime(account, cost, retryAt, now),
+      ...finality,
+    },
   };
 }
 
@@ -218,7 +234,15 @@ export function renewSlot(
   if (slot !== undefined) {
     slot.holdMs = durationMs(Math.max(slot.holdMs, between(slot.heldAt, after(now, holdMs))));
   } else if (cost !== undefined && queue.all.length < QUEUE_SLOTS_MAX) {
-    queue.all.push({ ticket, cost, holdMs, requestedAt: now, heldAt: now, presentUntil: now, isNotified: true });
+    queue.all.push({
+      ticket,
+      cost,
+      holdMs,
+      requestedAt: now,
+      heldAt: now,
+      presentUntil: now,
+      isNotified: true,
+    });
   }
 
   const isHeld = queue.find(ticket) !== undefined;
@@ -297,7 +321,8 @@ function settleLate(account: Account, ticket: string, cost: number, now: EpochMs
     if (period) {
       refund.cost = Math.min(refund.cost, sumLots(period.paid));
     }
-    refundCredits(account, refund, () => reduceCharge(account, refund.at, refund.cost), now);
+    const logged = refund.cost - getDroppedCredits(account, refund);
+    refundCredits(account, refund, () => reduceCharge(account, refund.at, logged), now);
   }
 
   // A top-up that has ended gets nothing back, but has not paid for more than the cost either.

@@ -119,7 +119,7 @@ export function advanceAccount(account: Account, now: EpochMs): void {
  * slots are freed.
  */
 export function expireOverdue(account: Account, now: EpochMs): void {
-  chargeOverduePurchases(account, now);
+  replayExpiries(account, now);
   // Requests do not renew their concurrency slots, so silence says nothing about those.
   if (account.policy.atOnce !== true) {
     account.leases.closeSilentReservations(now);
@@ -134,11 +134,11 @@ export function expireOverdue(account: Account, now: EpochMs): void {
 }
 
 /**
- * Charges each overdue reservation of a client with purchases as of its expiry. Otherwise a top-up would pay for it just
- * because the limit has changed before the owner noticed. It is not recorded as usage.
+ * Charges each overdue reservation as of its expiry, without recording it as usage. If the limit changed first, a top-up
+ * might pay for it, and `warn_remaining` would take it for quota that is left.
  */
-export function chargeOverduePurchases(account: Account, now: EpochMs): void {
-  if ((account.topUp ?? account.credits) === undefined) {
+export function replayExpiries(account: Account, now: EpochMs): void {
+  if ((account.topUp ?? account.credits ?? account.marks) === undefined) {
     return;
   }
 

@@ -11,13 +11,14 @@ import { isForever } from "../../forever.ts";
 import type { RulePolicy } from "../../protocol/policy.ts";
 import { type Spending, sumCosts } from "../../spending.ts";
 import { type EpochMs, earlier } from "../../time.ts";
-import type { Account } from "../account.ts";
-import { deposit, splitLots, sumLots } from "../credits/balance.ts";
+import { Account } from "../account.ts";
+import { countClaimedQuota } from "../billing/overage.ts";
+import { appendLots, deposit, splitLots, sumLots } from "../credits/balance.ts";
 import { acceptCounter, getCreditPeriodEnd, getSpentCredits, openCredits } from "../credits/credits.ts";
-import { contains } from "../credits/holds.ts";
+import { contains, getOwnShare } from "../credits/holds.ts";
 import type { CreditPeriod } from "../credits/state.ts";
 import { removeCost } from "./algorithms.ts";
-import { getPeriodEnd } from "./period-quota.ts";
+import { getOwnLimit, getPeriodEnd } from "./period-quota.ts";
 
 /** The amount of usage in the log that no plan has paid for, and when its window ends. */
 type PurchasedUsage = readonly [amount: number, end: EpochMs];
@@ -46,18 +47,11 @@ export function dropPurchasedUsage(account: Account, parts: readonly PurchasedUs
   }
 }
 
-/** Returns the part of a refund that returns credits or cancels overage whose usage has left the log. */
-export function getDroppedCost(account: Account, { at, cost }: Spending): number {
-  const { policy, credits, overage = [] } = account;
-  if (policy.windows === undefined) {
-    return 0;
-  }
-
-  const period = credits?.periods.find((one) => contains(one, at));
+/** Returns the part of a refund that returns credits whose usage has left the log. */
+export function getDroppedCredits({ policy, credits }: Account, { at, cost }: Spending): number {
+  const period = policy.windows && credits?.periods.find((one) => contains(one, at));
   const inLog = credits && period === credits.periods.at(-1) ? getSpentCredits(credits) : 0;
-  const cleared = overage.filter((one) => one.isCleared && contains(one, at));
-  const dropped = cleared.reduce((sum, { amount }) => sum + amount, sumLots(period?.paid ?? []) - inLog);
-  return Math.max(0, Math.min(cost - inLog, dropped));
+  return Math.max(0, Math.min(cost, sumLots(period?.paid ?? [])) - inLog);
 }
 
 /**
@@ -101,6 +95,7 @@ export function changeLimit(
 function leaveWindow(account: Account, now: EpochMs): void {
   const { policy, topUp } = account;
   const end = getPeriodEnd(policy, now);
+  const free = Math.max(0, getOwnLimit(account) - countClaimedQuota(account, now));
   const purchased = listPurchasedUsage(account).filter(([, until]) => until > now);
   dropPurchasedUsage(account, purchased, end);
 
@@ -113,9 +108,24 @@ function leaveWindow(account: Account, now: EpochMs): void {
   const amount = topUp && getPeriodEnd(policy, topUp.at) > now ? topUp.amount - (topUp.spent ?? 0) : 0;
   if (amount > 0) {
     const credits = openCredits(account, topUp?.stamp, now);
-    account.credits = { ...credits, ...deposit(credits, [{ amount, until: end }], now) };
+    const held = addToHolds(account, amount - free, end);
+    account.credits = { ...credits, ...deposit(credits, [{ amount: amount - held, until: end }], now) };
   }
   account.topUp = undefined;
+}
+
+/** Gives up to `amount` credits to the reservations that have counted on the top-up. Returns how many they have taken. */
+function addToHolds(account: Account, amount: number, until: EpochMs): number {
+  let held = 0;
+  for (const slot of account.leases.queue.all.toReversed()) {
+    const part = slot.isNotified ? Math.max(0, Math.min(amount - held, getOwnShare(slot))) : 0;
+    held += part;
+    // A view of the account is a plain object, which shares its reservations.
+    if (part > 0 && account instanceof Account) {
+      slot.credits = appendLots([{ amount: part, until }], slot.credits ?? []);
+    }
+  }
+  return held;
 }
 
 /**

@@ -328,3 +328,35 @@ it("an account that was erased before it moved does not replace the new billing 
   await site.advance(HOUR);
   expect(warnings).toHaveLength(1);
 });
+
+it("the usage since an erasure survives a further edit", async () => {
+  const { site, code, change } = await start(monthly);
+  await code("limit", "api", "ann");
+  await change({ owners: 64 });
+  await code("limit", "api", "ann");
+
+  // The erasure reaches the first address last, and its empty account then arrives first.
+  const [first, second] = site.objects("owner").map(({ name }) => name);
+  const heal = site.network.slow({ to: first as string }, 300);
+  await code("forget", "api", "ann");
+  heal();
+  await site.advance(MINUTE);
+  await code("limit", "api", "ann", { cost: 300 });
+  await change({ owners: 32 });
+  site.network.slow({ to: second as string }, 300);
+  expect(await code("charge", "api", "ann", 1)).toMatchObject({ used: 301 });
+});
+
+it("a banned customer has nothing remaining when its rejection causes a lookup", async () => {
+  const { site, code, change } = await start(monthly);
+  await code("block", "api", "ann", "forever");
+  await change({}, ROTATED);
+  const { limiter } = site.startIsolate();
+  for (const pause of [0, MINUTE, 45 * DAY]) {
+    await site.advance(pause);
+    expect(await limiter.limit("api", "ann", { cost: 60 })).toMatchObject({
+      reason: "blocked",
+      remaining: 0,
+    });
+  }
+});

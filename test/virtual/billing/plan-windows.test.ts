@@ -100,6 +100,52 @@ describe.each([
     expect((await peek(FREE)).remaining).toBe(3);
   });
 
+  it("frees no quota for refunded overage from another window", async () => {
+    const { limiter, limit, peek, buy } = await start(rule);
+    await limiter.charge("api", "ann", 1_040, PRO);
+    await buy(100, FREE);
+    await limit(FREE, 80);
+    await limiter.refund("api", "ann", { cost: 60 });
+    expect(await peek(PRO)).toMatchObject({ credits: 40, remaining: 40 });
+  });
+
+  it("frees no quota for the credits that a late settlement returns", async () => {
+    const { site, limiter, limit, peek, buy } = await start(rule);
+    await buy(100, FREE);
+    const { receipt } = await limiter.reserve("api", "ann", { ...FREE, cost: 103, hold: "1m" });
+    await site.advance(HOUR);
+    await limit(PRO, 500);
+    await limiter.settle(receipt as string, 3);
+    expect(await peek(PRO)).toMatchObject({ credits: 100, used: 503 });
+  });
+
+  it.each([
+    [200, 0],
+    [0, 200],
+  ])("lets a job keep the top-up that it has reserved (it costs %i)", async (cost, credits) => {
+    const { limiter, limit, peek } = await start(rule);
+    await limiter.topUp("api", "ann", 200, PRO);
+    await limit(PRO, 1_000);
+    const { receipt } = await limiter.reserve("api", "ann", { ...PRO, cost: 200 });
+    await limit(FREE, 2_000);
+    await limiter.settle(receipt as string, cost);
+    expect(await peek(FREE)).toMatchObject({ remaining: credits });
+  });
+
+  it.each(["before", "after"])(
+    "counts a job in its month if the plan becomes daily %s midnight",
+    async (time) => {
+      const { site, limiter, limit, peek, buy } = await start(rule, { start: "2027-03-10T23:50Z" });
+      await buy(10, PRO);
+      const { receipt } = await limiter.reserve("api", "ann", { ...PRO, cost: 900, hold: "1h" });
+      await site.advance(time === "after" ? 20 * MINUTE : 0);
+      await limit(FREE, 2_000);
+      await site.advance(20 * MINUTE);
+      await limiter.settle(receipt as string, 900);
+      expect(await peek(PRO)).toMatchObject({ remaining: 110 });
+    },
+  );
+
   it("bills overage once", async () => {
     const { site, limiter, peek } = await start({ ...rule, usage: true });
     await limiter.charge("api", "ann", 10, FREE);

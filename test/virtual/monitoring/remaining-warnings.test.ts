@@ -365,3 +365,13 @@ it("a rule that gets the field warns about a customer who has already fallen in 
   await spend(1);
   expect(await takeWarnings()).toEqual([49]);
 });
+
+it("an upgrade does not rearm a level that an expired reservation keeps the customer below", async () => {
+  await spend(950);
+  await code("reserve", "api", "acme", { cost: 50, hold: "1m" });
+  await advance(HOUR);
+  expect(await takeWarnings()).toEqual([50]);
+
+  await code("limit", "api", "acme", { limit: 1_060 });
+  expect(await takeWarnings()).toEqual([]);
+});
