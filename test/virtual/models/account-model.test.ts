@@ -5,13 +5,17 @@
 import { it } from "vitest";
 import { type Random, seededRandom } from "../../../simulation/tools/random.ts";
 import { cases } from "../../length.ts";
+import { judgeAllowance } from "./account/allowance.ts";
 import { type Comparison, check } from "./account/check.ts";
 import { createAccount, Model, Unspecified } from "./account/model.ts";
 import { isCalendar } from "./account/periods.ts";
 import {
+  ANCHOR,
   CALENDAR_SHAPES,
   drawProgram,
+  PLAN_SHAPES,
   type Program,
+  type ProgramOptions,
   type Shape,
   type Step,
   type Version,
@@ -44,7 +48,9 @@ async function compareWithModel(drawn: Program): Promise<Comparison> {
   for (const step of drawn.steps) {
     const next = structuredClone(account);
     try {
-      expected.push({ isFallback: undefined, ...new Model(next, getOrigin).apply(step) });
+      const fields = Object.entries(new Model(next, getOrigin).apply(step));
+      const wanted = fields.filter(([name]) => drawn.warnsRemaining || !name.startsWith("left"));
+      expected.push({ isFallback: undefined, ...Object.fromEntries(wanted) });
     } catch (error) {
       if (error instanceof Unspecified) {
         continue;
@@ -71,7 +77,7 @@ function drawChange(random: Random, { shape, secret }: Version, shapes: readonly
   if (kind === "secret" && secret < 2) {
     return { shape, secret: secret + 1 };
   }
-  if (kind === "shift" && isCalendar(shape)) {
+  if (kind === "shift" && isCalendar(shape) && shape.window !== "forever") {
     return { shape: { ...shape, time_zone: pick(random, ["Asia/Tokyo", "America/Chicago"]) }, secret };
   }
   if (kind === "shift" && shape.align !== undefined) {
@@ -86,7 +92,7 @@ function checkSeed(seed: number, hasChanges: boolean): Promise<void> {
   const random = seededRandom(seed);
   const hasAnchor = random() < 0.25;
   // A calendar window and a duration of the same length are not mixed, because it is open whether they share a counter.
-  const calendars = [...CALENDAR_SHAPES, { window: "month" } as const];
+  const calendars = [...CALENDAR_SHAPES, { window: "month" } as const, { window: "forever" } as const];
   const shapes = hasAnchor
     ? calendars
     : pick(random, [calendars, DURATION_SHAPES, [{ window: "month" } as const, DURATION_SHAPES[3] as Shape]]);
@@ -108,4 +114,51 @@ it.each(listSeeds(cases(60)))("an account follows the model across changes (SEED
   checkSeed(seed, true),
 );
 
-it("usage since an erasure survives a further edit", () => checkSeed(44, true));
+/** Returns a rule whose plans have windows, and a change that keeps its counters. */
+function drawPlanRule(random: Random, mayAddPlan: boolean): Pick<ProgramOptions, "version" | "deployments"> {
+  const version = { shape: pick(random, PLAN_SHAPES), secret: pick(random, [0, 1]) };
+  const { shape, secret } = version;
+  const { plans, ...plain } = shape;
+  if (mayAddPlan && plans?.pro === undefined && random() < 0.4) {
+    return { version: { shape: plain, secret }, deployments: [[version]] };
+  }
+  const changes = [version, { shape, secret: secret + 1 }, { shape: { ...shape, owners: 64 }, secret }];
+  return { version, deployments: [[pick(random, changes)]] };
+}
+
+it.each(listSeeds(cases(30)))("plans with their own windows follow the model (SEED=%i)", (seed) => {
+  const random = seededRandom(seed);
+  const options = { seed, hasAnchor: random() < 0.25, ...drawPlanRule(random, true) };
+  return check(drawProgram(random, options), compareWithModel);
+});
+
+it.each(listSeeds(cases(30)))(
+  "no sequence of plans gets more than the sum of their limits (SEED=%i)",
+  (seed) => {
+    const random = seededRandom(seed);
+    const anchor = random() < 0.25 ? ANCHOR : undefined;
+    const requests = { limit: 8, burst: 1, reserve: 5, reserveAgain: 1, settle: 5, changePlan: 10 };
+    const weights = { ...requests, ...(random() < 0.7 && { topUp: 1.5, buy: 1, refund: 0.5 }) };
+    const drawn = drawProgram(random, { seed, hasAnchor: false, weights, ...drawPlanRule(random, false) });
+
+    // Every call states the billing day, and no job costs more than it has reserved.
+    const getReserved = (id: number): number => {
+      const job = drawn.steps[id] as Extract<Step, { kind: "reserve" }>;
+      const isSameJob = (step: Step) =>
+        "idempotencyKey" in step && step.idempotencyKey === job.idempotencyKey;
+      return Math.min(job.cost, ...drawn.steps.filter(isSameJob).map((step) => (step as typeof job).cost));
+    };
+    const steps = drawn.steps.map((step) =>
+      step.kind === "settle"
+        ? { ...step, cost: Math.min(step.cost, getReserved(step.id)) }
+        : { ...step, ...(anchor && { anchor }) },
+    );
+    return check({ ...drawn, steps }, async (program) => {
+      const actual = judgeAllowance(program, anchor, await runProgram(program));
+      const expected = actual.map((seen) =>
+        "unpaid" in seen ? { unpaid: 0, isWronglyRejected: false } : {},
+      );
+      return { program, actual, expected };
+    });
+  },
+);

@@ -6,9 +6,18 @@ import { describe, it } from "vitest";
 import { seededRandom } from "../../../simulation/tools/random.ts";
 import { cases } from "../../length.ts";
 import { type Comparison, check } from "./account/check.ts";
-import { CALENDAR_SHAPES, drawProgram, type Program, type Step, type Version } from "./account/program.ts";
+import {
+  CALENDAR_SHAPES,
+  drawProgram,
+  PLAN_SHAPES,
+  type Program,
+  type Step,
+  type Version,
+} from "./account/program.ts";
 import { type Observation, runProgram } from "./account/run.ts";
 import { listSeeds, pick } from "./plain-object/draw.ts";
+
+const SHAPES = [...CALENDAR_SHAPES, ...CALENDAR_SHAPES, { window: "forever" } as const, ...PLAN_SHAPES];
 
 function isComparable(
   field: string,
@@ -55,7 +64,7 @@ async function compareWithControl(program: Program): Promise<Comparison> {
 
 function checkChange(seed: number, change: (version: Version) => Version): Promise<void> {
   const random = seededRandom(seed);
-  const version = { shape: pick(random, CALENDAR_SHAPES), secret: pick(random, [0, 1]) };
+  const version = { shape: pick(random, SHAPES), secret: pick(random, [0, 1]) };
   const options = { seed, version, hasAnchor: random() < 0.4, deployments: [[change(version)]] };
   return check(drawProgram(random, options), compareWithControl);
 }

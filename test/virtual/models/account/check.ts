@@ -29,7 +29,7 @@ function describeDifference({ program, actual, expected }: Comparison): string |
     const lines = program.steps.map(formatStep).concat("usage of the whole program");
     return [
       `SEED=${program.seed}: ${differences.join("; ")}`,
-      `under ${JSON.stringify(program.version)}`,
+      `under ${JSON.stringify(program.version)}${program.warnsRemaining ? " with warn_remaining" : ""}`,
       ...lines.slice(0, index + 1),
       `which returned ${JSON.stringify(seen)}`,
     ].join("\n  ");

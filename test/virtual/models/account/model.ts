@@ -2,8 +2,28 @@
  * What the manual promises for one customer's account. The model knows no isolates, owners or addresses, and imports
  * nothing from the product. It throws `Unspecified` for a step whose result the manual leaves open.
  */
-import { getWindow, isCalendar, LENGTHS_MS, type Span } from "./periods.ts";
-import { DAY, HOUR, MINUTE, RULE, SECOND, type Step, type Terms, type Version } from "./program.ts";
+import { getWindow, isCalendar, LENGTHS_MS, listWindows, type Span } from "./periods.ts";
+import {
+  DAY,
+  formatTime,
+  HOUR,
+  MINUTE,
+  RULE,
+  readLimit,
+  readWindow,
+  SECOND,
+  type Step,
+  type Terms,
+  type Version,
+  type Window,
+} from "./program.ts";
+import {
+  type Change,
+  createRemainingWarnings,
+  openWarningsBefore,
+  predictRemainingWarnings,
+  type RemainingWarnings,
+} from "./remaining-warnings.ts";
 
 export class Unspecified extends Error {}
 
@@ -17,6 +37,7 @@ function assume(condition: boolean): asserts condition {
 type Credits = number[];
 
 interface Period extends Span {
+  start: number;
   end: number;
   /** True if an edit has moved its end. */
   isCut?: true;
@@ -35,6 +56,8 @@ interface Period extends Span {
   warned: number[] | undefined;
   /** The credits that the period has spent, in that order. */
   paid: Credits;
+  /** When it spent the first of them. */
+  paidAt?: number;
   /** The limit with top-ups, as of the last step in the period. */
   quota: number;
 }
@@ -42,6 +65,7 @@ interface Period extends Span {
 interface Reservation {
   readonly id: number;
   readonly cost: number;
+  readonly at: number;
   readonly until: number;
   readonly credits: Credits;
   period: Period;
@@ -52,6 +76,14 @@ interface Reservation {
   isRefunded?: true;
 }
 
+interface Receipt {
+  /** The step that has made the reservation. */
+  readonly id: number;
+  readonly at: number;
+  readonly key: string | undefined;
+  isSettled: boolean;
+}
+
 /** Plain data, so that a step can be tried on a copy. */
 export interface Account {
   now: number;
@@ -60,6 +92,20 @@ export interface Account {
   deployed: Version;
   /** The last one is the current period. A sliding window has one without an end. */
   periods: Period[];
+  /** The window of the latest plan, and the one that is in force. Each is `undefined` if it is the rule's. */
+  planWindow: Window | undefined;
+  window: Window | undefined;
+  /** When it last changed. */
+  switchedAt: number;
+  /** The time of each unit that counts in any of the rule's windows, oldest first. */
+  log: number[];
+  /** Before this time, no plan had its own window. */
+  logSince: number;
+  /** From this time on, it is open which window's credits or overage a refund reaches. */
+  refundsUntil: number;
+  /** Until this time, a warning from another window may prevent one. */
+  warnedElsewhereUntil: number;
+  remainingWarnings: RemainingWarnings;
   /** Under a sliding window, the time at which each unit of the counter expires. */
   expiries: number[];
   /** What the next period has to pay for. */
@@ -73,12 +119,17 @@ export interface Account {
   bannedUntil: number;
   /** When each idempotency key was first used. */
   keys: Record<string, number>;
+  /** By the id of each step that has returned one. */
+  receipts: Record<number, Receipt>;
+  /** The idempotency keys of reservations. */
+  reserved: Record<string, Receipt | undefined>;
   /** The times at which the counter is unspecified. */
   unsure: Span[];
   /** Until when the counter of each kind of window that the customer has left may return. */
   leftUntil: Record<string, number>;
   /** The limit of the latest request in this period, for `peek`. It is `null` if that is unspecified. */
   requestLimit: number | undefined | null;
+  requestWindow: Window | undefined;
   lastCost: number;
   /** The credits that were spent since the last purchase, and the highest level of a warning about them. */
   purchase: { spent: number; warned: number } | undefined;
@@ -112,6 +163,14 @@ export const createAccount = (version: Version, now: number): Account => ({
   version,
   deployed: version,
   periods: [createPeriod({ start: 0, end: 0 })],
+  planWindow: undefined,
+  window: undefined,
+  switchedAt: 0,
+  log: [],
+  logSince: 0,
+  refundsUntil: Number.POSITIVE_INFINITY,
+  warnedElsewhereUntil: 0,
+  remainingWarnings: createRemainingWarnings(),
   expiries: [],
   debt: 0,
   balance: [],
@@ -121,9 +180,12 @@ export const createAccount = (version: Version, now: number): Account => ({
   override: undefined,
   bannedUntil: 0,
   keys: {},
+  receipts: {},
+  reserved: {},
   unsure: [],
   leftUntil: {},
   requestLimit: undefined,
+  requestWindow: undefined,
   lastCost: 0,
   purchase: undefined,
   invoice: { allowed: 0, refunded: 0, prepaid: 0, overage: 0 },
@@ -135,14 +197,11 @@ const isSliding = ({ shape }: Version): boolean => shape.algorithm === "sliding-
 const repeat = (count: number, value: number): number[] => Array<number>(count).fill(value);
 const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
 
-function readLimit({ plan, limit }: Terms): number | undefined {
-  const value = limit ?? (plan && { ...RULE.limits, free: RULE.limit }[plan]);
-  return value === "unlimited" ? Number.POSITIVE_INFINITY : value;
-}
-
 export class Model {
   readonly #account: Account;
   readonly #getOrigin: GetOrigin;
+  /** What was left for `warn_remaining` before the step, under its plan. */
+  #leftBefore: number | undefined;
 
   constructor(account: Account, getOrigin: GetOrigin) {
     this.#account = account;
@@ -159,9 +218,10 @@ export class Model {
     }
     this.#move();
     // Without a receipt, the application makes no call.
-    assume(step.kind !== "settle" || account.reservations.some(({ id }) => id === step.id));
+    assume(step.kind !== "settle" || step.id in account.receipts);
 
     const before = { limit: account.planLimit, override: account.override };
+    this.#leftBefore = this.#measureLeft();
     const expectation = this.#call(step);
     if (account.planLimit !== undefined) {
       this.#period.quota = this.#getQuota();
@@ -176,7 +236,59 @@ export class Model {
     );
 
     const hasNewLimit = before.limit !== account.planLimit || before.override !== account.override;
-    return { ...expectation, ...this.#warn(step, expectation, hasNewLimit) };
+    const limit = step.kind === "override" ? before.limit : account.planLimit;
+    return {
+      ...expectation,
+      ...this.#warn(step, expectation, hasNewLimit),
+      ...this.#warnRemaining(step, expectation, limit),
+    };
+  }
+
+  /** Returns the quota and the credits that are left or reserved, unless that is unspecified. */
+  #measureLeft(): number | undefined {
+    const { planLimit, override, debt, version } = this.#account;
+    const isPlain = this.#isSure && debt === 0 && this.#open.every(({ period }) => period === this.#period);
+    if (!isPlain || (planLimit ?? override) === undefined || override?.limit === 0) {
+      return undefined;
+    }
+    const { used, limit } = this.#measure();
+    return Math.max(0, (isSliding(version) ? this.#getQuota() : limit) - used);
+  }
+
+  #warnRemaining(
+    step: Step,
+    { success, served, duplicate }: Expectation,
+    limit: number | undefined,
+  ): Expectation {
+    const { remainingWarnings, now, version } = this.#account;
+    const effects: Partial<Record<Step["kind"], Change["effect"]>> = {
+      buy: step.kind === "buy" && step.amount < 0 ? "lowers" : "rearms",
+      topUp: "rearms",
+      reset: "rearms",
+      override: "if-raised",
+      removeOverride: "if-raised",
+    };
+    if (step.kind === "forget") {
+      return {};
+    }
+    if (this.#period.isCut || isSliding(version)) {
+      openWarningsBefore(
+        remainingWarnings,
+        isSliding(version) ? now - LENGTHS_MS[version.shape.window] : now,
+      );
+    }
+
+    const statesPlan = step.kind !== "peek" && step.kind !== "refund" && !duplicate;
+    return predictRemainingWarnings(remainingWarnings, {
+      now,
+      limit,
+      stated: statesPlan ? this.#readLimit(step as Terms) : undefined,
+      before: this.#leftBefore,
+      after: this.#measureLeft(),
+      effect: (!duplicate && effects[step.kind]) || "none",
+      reachesOwner: step.kind === "peek" || (success !== false && served !== 0),
+      isBurst: step.kind === "burst",
+    });
   }
 
   /** A higher plan, or quota that a reservation has left, pays for overage. */
@@ -314,10 +426,84 @@ export class Model {
     return !isSliding(version) && (balance.length > 0 || owed > 0 || isRefundable || isHeld);
   }
 
-  #getWindow(version: Version, at: number): Span {
+  get #hasPlanWindows(): boolean {
+    return this.#account.version.shape.plans !== undefined;
+  }
+
+  #readLimit(terms: Terms): number | undefined {
+    return readLimit(terms, this.#account.version.shape);
+  }
+
+  #getWindow(version: Version, at: number, window = this.#account.window ?? version.shape.window): Span {
     return isSliding(version)
       ? { start: at, end: Number.POSITIVE_INFINITY }
-      : getWindow(version.shape, this.#getOrigin(version), at);
+      : getWindow({ ...version.shape, window }, this.#getOrigin(version), at);
+  }
+
+  /** Removes the newest usage before the time `end` from the log. */
+  #unlog(cost: number, end = Number.POSITIVE_INFINITY): void {
+    const { log } = this.#account;
+    const count = log.findLastIndex((at) => at < end) + 1;
+    log.splice(Math.max(0, count - cost), Math.min(count, cost));
+  }
+
+  /** The usage that no plan has paid for takes no other window's quota. */
+  #leaveWindow(): void {
+    const { count, own, spentTopUp, overage, end } = this.#period;
+    this.#unlog(count - own + spentTopUp + overage, end);
+  }
+
+  /** Puts the window of the plan in force, or the rule's own under an override. The period goes on in that window. */
+  #switchWindow(): void {
+    const account = this.#account;
+    const { version, now, override, planWindow } = account;
+    const window = override === undefined ? planWindow : undefined;
+    if (window === account.window) {
+      return;
+    }
+    const period = this.#period;
+    const { start, end } = this.#getWindow(version, now, window ?? version.shape.window);
+    assume(account.debt === 0 && (window === undefined || start >= account.logSince));
+    assume(this.#open.length === 0 || period.topUp === 0);
+    assume(!this.#hasCredits || this.#open.every((open) => open.period === period && open.at >= start));
+
+    this.#leaveWindow();
+    this.#blurWarnings(start, end);
+    this.#deposit(repeat(period.topUp - period.spentTopUp, period.end));
+    const clearedOverage = period.clearedOverage + period.overage;
+    if (period.paid.length > 0 && (period.paidAt as number) < start) {
+      account.refundsUntil = 0;
+    } else if (clearedOverage > 0) {
+      account.refundsUntil = Math.min(account.refundsUntil, period.end, end);
+    }
+
+    const count = account.log.filter((at) => at >= start).length;
+    Object.assign(period, { start: Math.max(start, period.start), end, count, own: count });
+    Object.assign(period, { topUp: 0, spentTopUp: 0, overage: 0, clearedOverage });
+    Object.assign(account, { window, switchedAt: now });
+  }
+
+  /** Warnings are sent once in a period, and it is open how far that reaches into another window. */
+  #blurWarnings(start: number, end: number): void {
+    const account = this.#account;
+    const isUnused = account.log.length === 0 && account.usage.length === 0 && !this.#hasCredits;
+    if (!isUnused) {
+      this.#forgetWarnings();
+      account.warnedElsewhereUntil = Math.max(account.warnedElsewhereUntil, this.#period.end, end);
+    }
+    if (!isUnused || account.remainingWarnings.period !== "new") {
+      openWarningsBefore(account.remainingWarnings, start);
+    }
+  }
+
+  /** Returns the account as a plan with this window would find it. */
+  #viewIn(planWindow: Window | undefined): Model {
+    if (planWindow === this.#account.planWindow) {
+      return this;
+    }
+    const view = new Model({ ...structuredClone(this.#account), planWindow }, this.#getOrigin);
+    view.#switchWindow();
+    return view;
   }
 
   #getLimit(planLimit = this.#account.planLimit): number {
@@ -360,7 +546,7 @@ export class Model {
       return credits;
     }
     const used = this.#period.count + debt + sum(this.#open.map(({ cost }) => cost));
-    return { ...credits, used, remaining: this.#getRemaining(planLimit) };
+    return { ...credits, used, remaining: Math.max(0, this.#getRemaining(planLimit) - debt) };
   }
 
   #deposit(credits: Credits): void {
@@ -379,7 +565,7 @@ export class Model {
   }
 
   #count(period: Period, own: number, credits: Credits): void {
-    const { version, expiries, invoice, now } = this.#account;
+    const { version, expiries, log, invoice, now } = this.#account;
     if (period.spentTopUp < period.topUp && period === this.#period && own > 0) {
       const beyondPlan = period.own + own - (this.#getQuota() - period.topUp);
       const spent = this.#getLimit() === 0 ? 0 : Math.min(period.topUp, beyondPlan);
@@ -389,7 +575,10 @@ export class Model {
     this.#spendCredits(credits.length);
     period.count += own + credits.length;
     period.own += own;
+    period.paidAt = period.paid.length === 0 ? now : (period.paidAt as number);
     period.paid.push(...credits);
+    log.push(...(period === this.#period ? repeat(own + credits.length, now) : repeat(own, period.end - 1)));
+    log.sort((a, b) => a - b);
     if (isSliding(version) && period === this.#period) {
       expiries.push(...repeat(own, now + LENGTHS_MS[version.shape.window]));
     }
@@ -435,13 +624,21 @@ export class Model {
 
   #advanceClock(now: number): void {
     const account = this.#account;
+    if (account.override !== undefined && account.override.until <= now) {
+      const { until } = account.override;
+      this.#advanceClock(until - 1);
+      account.override = undefined;
+      this.#switchWindow();
+    }
+
     account.now = now;
     while (this.#period.end <= now) {
-      const { end } = this.#period;
-      const window = this.#getWindow(account.version, account.debt > 0 ? end : now);
-      account.periods.push(createPeriod({ ...window, start: Math.max(end, window.start) }, account.debt));
-      Object.assign(account, { debt: 0, planLimit: undefined, requestLimit: undefined });
+      this.#startPeriod();
     }
+    const starts = listWindows(account.version.shape).map(
+      (window) => this.#getWindow(account.version, now, window).start,
+    );
+    account.log = account.log.filter((at) => at >= Math.min(...starts));
     if (isSliding(account.version)) {
       account.requestLimit &&= null;
       account.expiries = account.expiries.filter((until) => until > now);
@@ -452,16 +649,39 @@ export class Model {
       account.balance = account.balance.filter((until) => until > now);
       this.#forgetWarnings();
     }
-    if (account.override !== undefined && account.override.until <= now) {
-      account.override = undefined;
-    }
     if (this.#period.count === 0 && this.#period.topUp === 0) {
       account.planLimit = undefined;
     }
   }
 
+  #startPeriod(): void {
+    const account = this.#account;
+    const { end } = this.#period;
+    const window = this.#getWindow(account.version, account.debt > 0 ? end : account.now);
+    this.#leaveWindow();
+    account.log.push(...repeat(account.debt, end));
+    account.periods.push(createPeriod({ ...window, start: Math.max(end, window.start) }, account.debt));
+
+    // The request may still be the latest of another window's period.
+    const requestLimit = this.#hasPlanWindows && account.requestLimit !== undefined ? null : undefined;
+    Object.assign(account, { debt: 0, planLimit: undefined, requestLimit });
+    if (window.start < account.warnedElsewhereUntil) {
+      this.#period.warned = undefined;
+      account.remainingWarnings = {
+        ...createRemainingWarnings(),
+        mayBeHighest: Number.POSITIVE_INFINITY,
+        period: "used",
+      };
+    } else {
+      account.remainingWarnings.period = "new";
+    }
+  }
+
   #deploy(version: Version): void {
     const account = this.#account;
+    // An override has no rate under a window that never ends.
+    const isForever = ({ shape }: Version): boolean => shape.window === "forever";
+    assume(account.override === undefined || isForever(version) === isForever(account.version));
     if (this.#period.topUp > 0 && getKind(version) !== getKind(account.version)) {
       // Otherwise it is open how much of the top-up is unspent, or in which form it waits.
       const isPlain = account.override === undefined && this.#open.length === 0 && this.#isSure;
@@ -496,6 +716,9 @@ export class Model {
         });
         Object.assign(period, { end, isCut: true });
       }
+      if (version.shape.plans === undefined) {
+        account.logSince = now;
+      }
       account.version = deployed;
       return;
     }
@@ -519,9 +742,14 @@ export class Model {
     });
     account.periods.push(createPeriod({ start: now, end: window.end }));
     account.requestLimit = null;
+    account.remainingWarnings = {
+      ...createRemainingWarnings(),
+      mayBeHighest: Number.POSITIVE_INFINITY,
+      period: "idle",
+    };
     account.purchase = unspent > 0 || isSliding(deployed) ? undefined : account.purchase;
     account.reservations = this.#open;
-    Object.assign(account, { version: deployed, expiries: [], debt: 0, planLimit: undefined });
+    Object.assign(account, { version: deployed, log: [], expiries: [], debt: 0, planLimit: undefined });
   }
 
   #call(step: Exclude<Step, { kind: "deploy" }>): Expectation {
@@ -532,13 +760,13 @@ export class Model {
     switch (step.kind) {
       case "limit":
       case "peek":
-      case "reserve":
         return this.#request(step);
+      case "reserve":
+        return this.#reserve(step);
       case "burst":
         return this.#burst(step);
       case "settle":
-        this.#settle(step);
-        return { result: true };
+        return { result: this.#useReceipt(step) };
       case "charge":
       case "topUp":
       case "buy":
@@ -553,7 +781,7 @@ export class Model {
         assume(this.#open.length === 0);
         this.#period.clearedOverage += this.#period.overage;
         Object.assign(this.#period, { count: 0, own: 0, spentTopUp: 0, overage: 0 });
-        Object.assign(account, { expiries: [], debt: 0, reservations: [] });
+        Object.assign(account, { log: [], expiries: [], debt: 0, reservations: [] });
         break;
       case "block":
         account.bannedUntil = Math.max(account.bannedUntil, getEnd(step.seconds));
@@ -565,6 +793,8 @@ export class Model {
       }
       case "override": {
         assume(this.#open.length === 0 || this.#period.topUp === 0);
+        // Otherwise it is open which window follows the override.
+        assume(!this.#hasPlanWindows || (account.planLimit ?? account.override) !== undefined);
         this.#forgetWarnings();
         const windowMs = LENGTHS_MS[account.version.shape.window];
         account.override = { limit: step.limit, windowMs, until: getEnd(step.seconds) };
@@ -576,6 +806,7 @@ export class Model {
         account.override = undefined;
         break;
     }
+    this.#switchWindow();
     return {};
   }
 
@@ -587,41 +818,103 @@ export class Model {
   #keepPlan(terms: Terms): void {
     const account = this.#account;
     const isReplaced = terms.limit !== undefined && account.override !== undefined;
-    account.planLimit = isReplaced ? undefined : (readLimit(terms) ?? account.planLimit);
+    const limit = this.#readLimit(terms);
+    account.planLimit = isReplaced ? undefined : (limit ?? account.planLimit);
+    if (limit !== undefined) {
+      const window = readWindow(terms, account.version.shape);
+      assume(account.debt === 0 || window === account.planWindow);
+      account.planWindow = window;
+      this.#switchWindow();
+    }
+    this.#leftBefore = this.#measureLeft();
   }
 
   #burst(step: StepOf<"burst"> & Terms & { cost: number }): Expectation {
     // A request would wait for reserved quota.
     assume(this.#open.length === 0);
     const results = repeat(step.cost, 1).map((cost) => this.#request({ ...step, kind: "limit", cost }));
-    return { served: results.filter(({ success }) => success).length };
+    const served = results.filter(({ success }) => success).length;
+    const left = this.#measureLeft();
+    this.#leftBefore = left === undefined ? undefined : left + served;
+    return { served };
+  }
+
+  #reserve(step: Extract<Step, { kind: "reserve" }>): Expectation {
+    const { receipts, reserved, now } = this.#account;
+    const { id, idempotencyKey: key } = step;
+    const first = key === undefined ? undefined : reserved[key];
+    if (first !== undefined) {
+      assume(now < first.at + 34 * DAY);
+      this.#assumeAnchor(step);
+      receipts[id] = first;
+      return { ...this.#describe(), success: true, duplicate: true, receipt: first.id };
+    }
+
+    const result = { ...this.#request(step), duplicate: key === undefined ? undefined : false };
+    if (!this.#open.some((reservation) => reservation.id === id)) {
+      return { ...result, receipt: undefined };
+    }
+    receipts[id] = { id, at: now, key, isSettled: false };
+    if (key !== undefined) {
+      reserved[key] = receipts[id];
+    }
+    return { ...result, receipt: id };
+  }
+
+  /** Only the first settlement of a receipt counts. A cost of 0 frees its key. */
+  #useReceipt({ id, cost }: Extract<Step, { kind: "settle" }>): boolean {
+    const { receipts, reserved, reservations, now } = this.#account;
+    const receipt = receipts[id] as Receipt;
+    assume(now < receipt.at + DAY);
+    if (receipt.isSettled) {
+      return false;
+    }
+
+    const reservation = reservations.find((candidate) => candidate.id === receipt.id);
+    assume(reservation !== undefined);
+    this.#settle(reservation, cost);
+    receipt.isSettled = true;
+    if (cost === 0 && receipt.key !== undefined) {
+      reserved[receipt.key] = undefined;
+    }
+    return true;
   }
 
   #request(step: Extract<Step, { kind: "limit" | "peek" | "reserve" }>): Expectation {
     const account = this.#account;
     const planLimit =
-      readLimit(step) ?? (account.requestLimit === undefined ? RULE.limit : account.requestLimit);
+      this.#readLimit(step) ?? (account.requestLimit === undefined ? RULE.limit : account.requestLimit);
     assume(planLimit !== null);
     this.#assumeAnchor(step);
+    const window =
+      this.#readLimit(step) === undefined ? account.requestWindow : readWindow(step, account.version.shape);
+    const view = this.#viewIn(window);
     if (step.kind === "peek") {
-      const success = this.#isSure && { success: this.#getRemaining(planLimit) > 0 };
-      return { ...this.#describe(planLimit), ...success, ...(this.#isBanned && { success: false }) };
+      const success = this.#isSure && { success: view.#getRemaining(planLimit) > 0 };
+      return { ...view.#describe(planLimit), ...success, ...(this.#isBanned && { success: false }) };
     }
 
     assume(this.#isSure);
     // A larger plan could use quota that a debt already claims.
-    assume(account.debt === 0 || this.#getRemaining(planLimit) === 0);
-    if (step.cost > this.#getRemaining(planLimit)) {
+    assume(account.debt === 0 || view.#getRemaining(planLimit) === 0);
+    if (step.cost > view.#getRemaining(planLimit)) {
       // An isolate may reject a request from memory, so that the owner never learns its plan.
       const isSamePlan = planLimit === account.planLimit;
       assume(isSamePlan || this.#period.topUp === 0 || this.#open.length === 0);
+      if (view !== this) {
+        const { topUp, paid, overage } = this.#period;
+        assume(topUp + paid.length + overage + this.#open.length === 0 && account.override === undefined);
+        this.#blurWarnings(view.#getWindow(account.version, account.now).start, view.#period.end);
+      }
       account.planLimit = isSamePlan ? planLimit : undefined;
       account.requestLimit = planLimit === account.requestLimit ? planLimit : null;
-      return { success: false };
+      const isForGood = view.#period.end === Number.POSITIVE_INFINITY && !isSliding(account.version);
+      const mayChange = this.#isBanned || account.override !== undefined || this.#open.length > 0;
+      return { success: false, ...(isForGood && !mayChange && { retry: 0 }) };
     }
 
     this.#keepPlan(step);
-    Object.assign(account, { requestLimit: planLimit, lastCost: step.cost });
+    Object.assign(account, { requestLimit: planLimit, requestWindow: window, lastCost: step.cost });
     if (step.kind === "reserve") {
       const credits = this.#withdraw(Math.max(0, step.cost - this.#getFreeQuota()));
       const until = account.now + step.hold * SECOND;
@@ -629,6 +922,7 @@ export class Model {
       account.reservations.push({
         id,
         cost,
+        at: account.now,
         until,
         credits,
         period: this.#period,
@@ -639,7 +933,8 @@ export class Model {
       this.#pay(step.cost);
       this.#record(step.cost);
     }
-    return { success: true, ...this.#describe(planLimit, step.kind === "limit") };
+    const reset = this.#hasPlanWindows && this.#open.length === 0 && { reset: formatTime(this.#period.end) };
+    return { success: true, ...this.#describe(planLimit, step.kind === "limit"), ...reset };
   }
 
   /** Charges a reservation to what it holds, and releases the rest. */
@@ -652,9 +947,8 @@ export class Model {
     this.#deposit(credits.slice(price));
   }
 
-  #settle({ id, cost }: StepOf<"settle"> & { id: number; cost: number }): void {
+  #settle(reservation: Reservation, cost: number): void {
     const account = this.#account;
-    const reservation = account.reservations.find((candidate) => candidate.id === id) as Reservation;
     const unused = Math.max(0, reservation.cost - cost);
     const excess = Math.max(0, cost - reservation.cost);
     this.#record(cost);
@@ -665,6 +959,8 @@ export class Model {
     if (reservation.isExpired) {
       assume(account.now < reservation.until + 20 * HOUR && account.debt === 0 && this.#isSure);
       assume(!isSliding(account.version) && period.count >= unused);
+      const today = this.#getWindow(account.version, account.now, "day");
+      assume(!this.#hasPlanWindows || reservation.at > Math.max(account.switchedAt, today.start));
       assume(!reservation.isRefunded || period.paid.length === 0);
       assume(period.overage === 0 && (period === this.#period || period.topUp === 0));
       const { prepaid } = account.invoice;
@@ -691,7 +987,7 @@ export class Model {
 
   /** Cancels the period's overage, and then returns its credits, its top-ups and its quota. Returns what has been undone. */
   #lower(period: Period, cost: number, cancelsOverage = false): number {
-    const { invoice, now } = this.#account;
+    const { invoice, log, now } = this.#account;
     const { count, own } = period;
     const isRefundable = now < period.end + 90 * DAY;
     const counted = cancelsOverage && isRefundable ? Math.min(cost, period.overage) : 0;
@@ -704,16 +1000,24 @@ export class Model {
     const returned = isRefundable ? period.paid.splice(Math.max(0, period.paid.length - rest)) : [];
     this.#deposit(returned);
     this.#spendCredits(-returned.length);
-    period.count = Math.max(0, count - cost);
-    period.own = Math.max(0, Math.min(period.count, own - (cost - returned.length)));
+    // The counter does not have the usage that was paid for in a window that the customer has left.
+    const uncounted = this.#hasPlanWindows ? cleared : 0;
+    const unlogged = this.#hasPlanWindows ? Math.max(0, returned.length - (count - own)) : 0;
+    period.count = Math.max(0, count - (cost - uncounted - unlogged));
+    period.own = Math.max(0, Math.min(period.count, own - (cost - uncounted - returned.length)));
     if (period !== this.#period) {
       return counted + cleared + returned.length;
     }
+    assume(!this.#hasPlanWindows || cost - uncounted - unlogged <= count || log.length === count);
+    this.#unlog(count - period.count);
 
     const toTopUp = Math.min(period.spentTopUp, Math.max(0, own - period.own - counted));
     period.spentTopUp -= toTopUp;
     invoice.prepaid -= toTopUp;
-    return Math.max(count - period.count, counted + cleared + returned.length + toTopUp);
+    return Math.max(
+      count - period.count + uncounted + unlogged,
+      counted + cleared + returned.length + toTopUp,
+    );
   }
 
   /** A refund with the time of its charge counts up to that period's usage, even if it undoes nothing. */
@@ -722,8 +1026,9 @@ export class Model {
     let refundable = 0;
     if (chargedAt !== undefined) {
       assume(now - chargedAt > 2 * MINUTE);
+      const { window } = version.shape;
       const { start, end } = isCalendar(version.shape)
-        ? this.#getWindow(version, chargedAt)
+        ? this.#getWindow(version, chargedAt, window === "forever" ? "month" : window)
         : getWindow({ window: "month" }, undefined, chargedAt);
       refundable = sum(usage.filter(([at]) => start <= at && at < end).map(([, used]) => used));
     }
@@ -746,7 +1051,7 @@ export class Model {
     }
 
     const at = chargedAt ?? now;
-    const period = periods.find(({ start, end }) => start <= at && at < end);
+    let period = periods.find(({ start, end }) => start <= at && at < end);
     // After an edit, the current window can overlap earlier periods.
     const { start } = this.#getWindow(version, now);
     const hasPayments = ({ paid, overage, clearedOverage }: Period): boolean =>
@@ -761,6 +1066,14 @@ export class Model {
           hasPayments(other),
       ),
     );
+    if (this.#hasPlanWindows) {
+      assume(now < account.refundsUntil && (account.planLimit ?? account.override) !== undefined);
+      if (at < start) {
+        return this.#refundEarlierWindow(period, cost, at);
+      }
+      assume(period === current || !periods.some((other) => other.end > start && hasPayments(other)));
+      period = current;
+    }
     if (period === current) {
       const cancelled = Math.min(cost, account.debt);
       account.debt -= cancelled;
@@ -778,6 +1091,18 @@ export class Model {
     assume(!period?.isSliding || !hasPayments(period));
     assume(at < start || (current.count === 0 && !hasPayments(current)));
     return period === undefined ? 0 : this.#lower(period, cost, true);
+  }
+
+  /** The charge may still count in a longer window. */
+  #refundEarlierWindow(period: Period | undefined, cost: number, at: number): number {
+    const { version, log, now, logSince } = this.#account;
+    const undone = period === undefined ? 0 : this.#lower(period, cost, true);
+    if (listWindows(version.shape).some((window) => this.#getWindow(version, at, window).end > now)) {
+      const { start, end } = this.#getWindow(version, at, "day");
+      assume(at > logSince && cost - undone <= log.filter((time) => start <= time && time < end).length);
+      this.#unlog(cost - undone, end);
+    }
+    return undone;
   }
 
   #adjust(step: Extract<Step, { kind: "charge" | "topUp" | "buy" | "refund" }>): Expectation {
@@ -801,7 +1126,9 @@ export class Model {
       assume(this.#isSure);
       assume(step.chargedAt === undefined || step.anchor !== undefined || !this.#hasAnchor);
       this.#recordRefund(step.cost, step.chargedAt, this.#refund(step.cost, step.chargedAt));
-      return { ...this.#describe(readLimit(step)), duplicate: false };
+      const limit = this.#readLimit(step);
+      const view = limit === undefined ? this : this.#viewIn(readWindow(step, account.version.shape));
+      return { ...view.#describe(limit), duplicate: false };
     }
 
     this.#keepPlan(step);

@@ -7,9 +7,13 @@ export const MINUTE = 60 * SECOND;
 export const HOUR = 60 * MINUTE;
 export const DAY = 24 * HOUR;
 
+export type Window = "day" | "week" | "month" | "forever" | "7d" | "30d";
+
 /** The fields of the rule that an edit can change. */
 export interface Shape {
-  readonly window: "day" | "week" | "month" | "7d" | "30d";
+  readonly window: Window;
+  /** The plans that have their own window. Without one, the rule has no plan `trial`. */
+  readonly plans?: { readonly trial?: Window; readonly pro?: Window };
   readonly algorithm?: "fixed-window" | "sliding-window";
   readonly align?: "key" | "clock";
   readonly time_zone?: string;
@@ -31,11 +35,27 @@ export const RULE = {
   warn_at: [0.8, 1],
 } as const;
 
+export const TRIAL_LIMIT = 60;
+
+/** The levels of `warn_remaining`. */
+export const REMAINING_LEVELS = [70, 20, 0];
+
 export interface Terms {
-  readonly plan?: keyof typeof RULE.limits | "free";
+  readonly plan?: keyof typeof RULE.limits | "free" | "trial";
   readonly limit?: number;
   readonly anchor?: number;
 }
+
+/** Returns the limit that a call states, if any. An unknown plan has the rule's limit. */
+export function readLimit({ plan, limit }: Terms, { plans }: Shape): number | undefined {
+  const trial = plans?.trial === undefined ? RULE.limit : TRIAL_LIMIT;
+  const value = limit ?? (plan && { ...RULE.limits, free: RULE.limit, trial }[plan]);
+  return value === "unlimited" ? Number.POSITIVE_INFINITY : value;
+}
+
+/** Returns the window of a call's plan, unless that is the rule's. */
+export const readWindow = ({ plan }: Terms, { plans }: Shape): Window | undefined =>
+  plan === "trial" || plan === "pro" ? plans?.[plan] : undefined;
 
 interface Keyed extends Terms {
   readonly idempotencyKey?: string;
@@ -43,7 +63,7 @@ interface Keyed extends Terms {
 
 export type Action =
   | ({ readonly kind: "limit" | "peek"; readonly cost: number } & Terms)
-  | ({ readonly kind: "reserve"; readonly cost: number; readonly id: number; readonly hold: number } & Terms)
+  | ({ readonly kind: "reserve"; readonly cost: number; readonly id: number; readonly hold: number } & Keyed)
   /** Requests of cost 1 in quick succession, for which the isolate takes leases. */
   | ({ readonly kind: "burst"; readonly cost: number } & Terms)
   | { readonly kind: "settle"; readonly id: number; readonly cost: number }
@@ -69,6 +89,7 @@ export interface Program {
   readonly seed: number;
   readonly start: number;
   readonly version: Version;
+  readonly warnsRemaining: boolean;
   readonly steps: readonly Step[];
 }
 
@@ -80,7 +101,18 @@ export const CALENDAR_SHAPES: readonly Shape[] = [
   { window: "day", time_zone: "Europe/Berlin" },
 ];
 
+export const PLAN_SHAPES: readonly Shape[] = [
+  { window: "month", plans: { trial: "day" } },
+  { window: "month", plans: { trial: "forever" } },
+  { window: "month", plans: { trial: "day", pro: "week" }, time_zone: "America/New_York" },
+  { window: "week", plans: { trial: "day", pro: "month" } },
+  { window: "day", plans: { trial: "forever", pro: "month" } },
+  { window: "forever", plans: { trial: "day", pro: "month" } },
+];
+
 const FAULTS: readonly Fault[] = ["restart", "lost-reply", "collector-outage"];
+
+export const ANCHOR = Date.parse("2026-11-12T09:00Z");
 
 const STEP_COUNT = 36;
 /** The longest program. */
@@ -91,6 +123,7 @@ const WEIGHTS = {
   burst: 2,
   peek: 3,
   reserve: 4,
+  reserveAgain: 3,
   settle: 6,
   charge: 4,
   refund: 4,
@@ -106,8 +139,10 @@ const WEIGHTS = {
   changePlan: 2,
 };
 
-function drawKind(random: Random): keyof typeof WEIGHTS {
-  const entries = Object.entries(WEIGHTS) as [keyof typeof WEIGHTS, number][];
+export type Weights = Partial<typeof WEIGHTS>;
+
+function drawKind(random: Random, weights: Weights): keyof typeof WEIGHTS {
+  const entries = Object.entries(weights) as [keyof typeof WEIGHTS, number][];
   let rest = random() * entries.reduce((sum, [, weight]) => sum + weight, 0);
   for (const [kind, weight] of entries) {
     rest -= weight;
@@ -118,8 +153,9 @@ function drawKind(random: Random): keyof typeof WEIGHTS {
   return "limit";
 }
 
-const drawPlan = (random: Random): Terms =>
+const drawPlan = (random: Random, hasTrial: boolean): Terms =>
   pick<Terms>(random, [
+    ...Array<Terms>(hasTrial ? 5 : 0).fill({ plan: "trial" }),
     { plan: "free" },
     { plan: "free" },
     { plan: "free" },
@@ -144,18 +180,22 @@ class Customer {
   readonly steps: Step[] = [];
   readonly #random: Random;
   readonly #anchor: number | undefined;
+  readonly #hasTrial: boolean;
+  readonly #weights: Weights;
   #plan: Terms;
   #open: Extract<Action, { kind: "reserve" }>[] = [];
 
-  constructor(random: Random, anchor: number | undefined) {
+  constructor(random: Random, { hasAnchor, version, deployments, weights }: ProgramOptions) {
     this.#random = random;
-    this.#anchor = anchor;
-    this.#plan = drawPlan(random);
+    this.#anchor = hasAnchor ? ANCHOR : undefined;
+    this.#hasTrial = [version, ...deployments.flat()].some(({ shape }) => shape.plans !== undefined);
+    this.#weights = weights ?? { ...WEIGHTS, ...(this.#hasTrial && { changePlan: 8 }) };
+    this.#plan = drawPlan(random, this.#hasTrial);
   }
 
   draw(at: number): Action {
     const random = this.#random;
-    const kind = drawKind(random);
+    const kind = drawKind(random, this.#weights);
     const cost = pick(random, [1, 5, 10, 20, 30, 45, 60, 85, 130]);
     const id = this.steps.length;
 
@@ -176,9 +216,13 @@ class Customer {
       case "burst":
         return { kind, cost: pick(random, [12, 25]), ...terms };
       case "reserve": {
-        const action = { kind, cost, id, hold: pick(random, [150, 3_570, 3_570]), ...terms };
-        this.#open = [...this.#open.slice(-2), action];
-        return action;
+        const key = random() < 0.6 && { idempotencyKey: `job-${id}` };
+        return this.#reserve({ kind, cost, id, hold: pick(random, [150, 3_570, 3_570]), ...terms, ...key });
+      }
+      case "reserveAgain": {
+        const first = this.#pickStep((step) => step.kind === "reserve" && "idempotencyKey" in step);
+        const changes = random() < 0.3 && { cost };
+        return first?.kind === "reserve" ? this.#reserve({ ...first, ...changes, id }) : this.draw(at);
       }
       case "settle": {
         // A receipt is valid for at least a day.
@@ -202,17 +246,22 @@ class Customer {
         return { kind, cost, ...chargedAt, ...keyed };
       }
       case "repeat":
-        return this.#pickStep((step) => "idempotencyKey" in step) ?? this.draw(at);
+        return this.#pickStep((step) => step.kind !== "reserve" && "idempotencyKey" in step) ?? this.draw(at);
       case "block":
         return { kind, seconds };
       case "override":
         return { kind, limit: pick(random, [0, 60, 250]), seconds };
       case "changePlan":
-        this.#plan = drawPlan(random);
+        this.#plan = drawPlan(random, this.#hasTrial);
         return { kind: "limit", cost: 1, ...this.#plan, ...anchor };
       default:
         return { kind };
     }
+  }
+
+  #reserve(action: Extract<Action, { kind: "reserve" }>): Action {
+    this.#open = [...this.#open.slice(-2), action];
+    return action;
   }
 
   #pickStep(isWanted: (step: Step) => boolean): Step | undefined {
@@ -226,14 +275,14 @@ export interface ProgramOptions {
   readonly hasAnchor: boolean;
   /** Each list is deployed at a random step, one version after the other. */
   readonly deployments: readonly (readonly Version[])[];
+  /** The kinds of steps, if not all. */
+  readonly weights?: Weights;
 }
 
-export function drawProgram(
-  random: Random,
-  { seed, version, hasAnchor, deployments }: ProgramOptions,
-): Program {
+export function drawProgram(random: Random, options: ProgramOptions): Program {
+  const { seed, version, deployments } = options;
   const start = Date.parse(pick(random, ["2027-01-05", "2027-01-20", "2027-01-31T22:00Z", "2027-03-27"]));
-  const customer = new Customer(random, hasAnchor ? Date.parse("2026-11-12T09:00Z") : undefined);
+  const customer = new Customer(random, options);
   const positions = deployments.map(() => 3 + drawBelow(random, STEP_COUNT - 8)).sort((a, b) => a - b);
 
   let at = start + 10 * SECOND;
@@ -253,12 +302,13 @@ export function drawProgram(
     }
     add(() => customer.draw(at));
   }
-  return { seed, start, version, steps: customer.steps };
+  return { seed, start, version, warnsRemaining: random() < 0.6, steps: customer.steps };
 }
 
 const TIME_FIELDS = new Set(["anchor", "chargedAt", "expiresAt"]);
 
-export const formatTime = (time: number): string => new Date(time).toISOString().slice(0, 16);
+export const formatTime = (time: number): string =>
+  time > Date.UTC(3000) ? "never" : new Date(time).toISOString().slice(0, 16);
 
 export function formatStep({ at, kind, isolate: _, ...fields }: Step): string {
   const values = Object.entries(fields)

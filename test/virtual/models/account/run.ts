@@ -7,14 +7,19 @@ import {
   formatTime,
   MINUTE,
   type Program,
+  REMAINING_LEVELS,
   RULE,
   SECOND,
   type Step,
   type Terms,
+  TRIAL_LIMIT,
   type Version,
 } from "./program.ts";
 
-/** The fields of one result. `warnings` lists those that were sent before the next step. */
+/**
+ * The fields of one result. `warnings` lists those of `warn_at` that were sent before the next step, and `left70` has the
+ * `remaining` of each warning for that level of `warn_remaining`. `receipt` is the id of the first step that returned it.
+ */
 export type Observation = Readonly<Record<string, unknown>>;
 
 /** A request has its plan, its limit and its anchor in a header. */
@@ -36,10 +41,18 @@ type Limiter = Worker["limiter"];
 const KEY = "ann";
 const SECRETS = [undefined, "first-0123456789abcdef0123456789", "second-0123456789abcdef0123456789"];
 
-const configure = ({ shape, secret }: Version) => ({
-  rules: { api: { ...RULE, ...shape } } as Rules,
-  env: { KEY_SECRET: SECRETS[secret], KEY_SECRET_PREVIOUS: SECRETS[secret - 1] },
-});
+function configure({ shape: { plans, ...fields }, secret }: Version, warnsRemaining = false) {
+  const limits = {
+    ...RULE.limits,
+    ...(plans?.trial && { trial: { limit: TRIAL_LIMIT, window: plans.trial } }),
+    ...(plans?.pro && { pro: { limit: RULE.limits.pro, window: plans.pro } }),
+  };
+  const api = { ...RULE, ...fields, limits, ...(warnsRemaining && { warn_remaining: REMAINING_LEVELS }) };
+  return {
+    rules: { api } as Rules,
+    env: { KEY_SECRET: SECRETS[secret], KEY_SECRET_PREVIOUS: SECRETS[secret - 1] },
+  };
+}
 
 async function withDeployment<Result>(
   options: ConstructorParameters<typeof Deployment<Worker>>[0],
@@ -60,13 +73,18 @@ export const findWindowEnd = (version: Version, seed: number): Promise<number> =
     return reset;
   });
 
-/** Leaves out receipts, and rounds times to the minute. */
-function observeResult(result: LimitResult, at: number): Observation {
-  const { quotas: _, rule: __, source, reset, retryAfter, ...fields } = result;
+/** Rounds times to the minute. */
+function observeResult(
+  result: LimitResult & { receipt?: string },
+  at: number,
+  receipts: Map<number, string>,
+): Observation {
+  const { quotas: _, rule: __, source, reset, retryAfter, headers, ...fields } = result;
   const mustWait = retryAfter > 0 && Number.isFinite(retryAfter);
   return {
     ...Object.fromEntries(Object.entries(fields).filter(([, value]) => typeof value !== "function")),
-    receipt: undefined,
+    receipt: [...receipts].find(([, receipt]) => receipt === result.receipt)?.[0],
+    headers: JSON.stringify(headers)?.replaceAll(/;t=\d+|"Retry-After":"\d+"/g, ""),
     isFallback: source === "fallback",
     reset: formatTime(reset + 5 * SECOND),
     retry: mustWait ? formatTime(at + (retryAfter + 15) * SECOND) : retryAfter,
@@ -153,13 +171,26 @@ async function runWithFault(
   return observation;
 }
 
-/** Returns an observation for each step, and then the usage of the whole program. */
-export function runProgram({ seed, start, version, steps }: Program): Promise<Observation[]> {
-  const warnings: string[] = [];
-  const send = async ({ level, used, limit }: QuotaWarning): Promise<void> => {
-    warnings.push(`${level} at ${used} of ${limit}`);
+/** In a burst, the usage at a warning depends on when the isolate reports. */
+function observeWarnings(sent: readonly QuotaWarning[], isBurst: boolean): Observation {
+  const listLeft = (wanted: number) =>
+    sent.flatMap((warning) =>
+      "remaining" in warning && warning.level === wanted ? [isBurst || warning.remaining] : [],
+    );
+  const warnings = sent
+    .filter((warning) => !("remaining" in warning))
+    .map(({ level, used, limit }) => (isBurst ? `${level}` : `${level} at ${used} of ${limit}`));
+  return {
+    warnings: warnings.sort(),
+    ...Object.fromEntries(REMAINING_LEVELS.map((level) => [`left${level}`, listLeft(level)])),
   };
-  const { rules, env } = configure(version);
+}
+
+/** Returns an observation for each step, and then the usage of the whole program. */
+export function runProgram({ seed, start, version, warnsRemaining, steps }: Program): Promise<Observation[]> {
+  const warnings: QuotaWarning[] = [];
+  const send = async (warning: QuotaWarning): Promise<void> => void warnings.push(warning);
+  const { rules, env } = configure(version, warnsRemaining);
 
   return withDeployment({ seed, start, rules, env: { ...env, WARN_QUEUE: { send } } }, async (site) => {
     const observations: Observation[] = [];
@@ -171,7 +202,7 @@ export function runProgram({ seed, start, version, steps }: Program): Promise<Ob
     async function observe(step: Step): Promise<Observation> {
       if (step.kind === "deploy") {
         isolates = [];
-        await site.redeploy(configure(step));
+        await site.redeploy(configure(step, warnsRemaining));
         return {};
       }
       if (step.kind === "burst") {
@@ -179,7 +210,7 @@ export function runProgram({ seed, start, version, steps }: Program): Promise<Ob
       }
       try {
         const result = await call(getLimiter(step.isolate), step, receipts);
-        return typeof result === "boolean" ? { result } : observeResult(result, step.at);
+        return typeof result === "boolean" ? { result } : observeResult(result, step.at, receipts);
       } catch (error) {
         return { error: (error as Error).message };
       }
@@ -189,9 +220,7 @@ export function runProgram({ seed, start, version, steps }: Program): Promise<Ob
     for (const [index, step] of steps.entries()) {
       const observation = await runWithFault(site, step, () => observe(step));
       await site.advanceTo(steps[index + 1]?.at ?? step.at + 3 * MINUTE);
-      // In a burst, the usage at a warning depends on when the isolate reports.
-      const sent = warnings.splice(0).map((text) => (step.kind === "burst" ? text.split(" ")[0] : text));
-      observations.push({ ...observation, warnings: sent.sort() });
+      observations.push({ ...observation, ...observeWarnings(warnings.splice(0), step.kind === "burst") });
     }
 
     const to = Math.ceil((site.now + 1) / DAY) * DAY;
