@@ -23,7 +23,7 @@ it("a socket renews its slot, and releases it when it closes", async () => {
   expect(await limiter.reserve("sockets", "ann")).toMatchObject({ success: false });
 
   client.close(1000);
-  expect(await limiter.reserve("sockets", "ann", { wait: "10s" })).toMatchObject({ success: true });
+  await expect.poll(() => limiter.peek("sockets", "ann"), { timeout: 10_000 }).toMatchObject({ used: 0 });
   expect(await limiter.reserve("sockets", "bob", { connection: server })).toMatchObject({
     success: false,
     warning: expect.stringContaining("the socket is closed"),

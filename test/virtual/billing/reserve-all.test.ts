@@ -124,18 +124,28 @@ it("parallel callers get the whole quota, in whichever order they name the rules
 });
 
 it("of two callers that have each got one of the last units, one succeeds", async () => {
-  const keys = (key: string) => ({ turns: key, jobs: key });
-  for (const key of Array.from({ length: 12 }, (_, index) => `client ${index}`)) {
-    const results = await Promise.all(POPS.map((pop) => at(pop).code("reserveAll", keys(key))));
-    expect(results.filter(({ success }) => success)).toHaveLength(1);
-  }
+  const site = getSite();
+  await code("settle", (await code("reserve", "turns", "ann")).receipt, 0);
+  const [to] = site.objects("owner");
+  site.network.slow({ from: "LHR", to: to as NonNullable<typeof to> }, 1_100);
+  site.network.slow({ from: "CDG", to: to as NonNullable<typeof to> }, 500);
+
+  // The first caller gets the slot, and the second one the turn.
+  const reserve = (pop: string) => at(pop).code("reserveAll", { turns: "ann", jobs: "ann" });
+  const first = reserve("LHR");
+  await advance(200);
+  const results = await Promise.all([first, reserve("CDG")]);
+  expect(results.filter(({ success }) => success)).toHaveLength(1);
 });
 
 it("a caller over its own limit takes nothing of a shared one from the others", async () => {
   await code("limit", "turns", "eve");
   const reserve = (pop: string, key: string) => at(pop).code("reserveAll", { turns: key, jobs: "shared" });
   for (const [index, pop] of [...POPS, ...POPS].entries()) {
-    const [, { success, receipt }] = await Promise.all([reserve("LHR", "eve"), reserve(pop, `client ${index}`)]);
+    const [, { success, receipt }] = await Promise.all([
+      reserve("LHR", "eve"),
+      reserve(pop, `client ${index}`),
+    ]);
     expect(success).toBe(true);
     await code("settle", receipt);
   }
@@ -155,7 +165,9 @@ it("asks all owners at once, and a rejection waits for no older reservation", as
 });
 
 it("records a rejection once, under the first rule that rejects the call", async () => {
-  expect(await code("reserveAll", { tokens: { key: "ann", cost: 2_000 }, requests: { key: "ann", cost: 6 } })).toMatchObject({
+  expect(
+    await code("reserveAll", { tokens: { key: "ann", cost: 2_000 }, requests: { key: "ann", cost: 6 } }),
+  ).toMatchObject({
     rule: "requests",
   });
   await advance(MINUTE);

@@ -37,7 +37,7 @@ async function start(reconnectAfterCalls?: number) {
 it.each(["close", "error"])("a slot is held until the event %s, and is recorded once", async (event) => {
   const { site, isolate, socket, reserve, getUsed, countCalls } = await start();
   await reserve();
-  await site.advance(30 * MINUTE);
+  await site.advance(31 * MINUTE);
   site.resetObjects();
   await site.advance(10 * MINUTE);
   expect(await reserve({ connection: new Socket() })).toMatchObject({ success: false });

@@ -76,17 +76,20 @@ describe.skipIf(PREVIOUS === undefined)("beside version 0.11.0", () => {
     });
   });
 
-  it("its objects give the last units under two rules to one of several callers", async () => {
+  it("its objects give the last units under two rules to one of two callers that have each got one", async () => {
     const rule = { limit: 1, window: "month" } as const;
-    const { site } = await start(undefined, { api, first: rule, second: rule });
+    const { site, connect } = await start(undefined, { api, first: rule, second: rule });
     await site.redeployObjects({ source: PREVIOUS });
-    const isolates = site.startIsolates(4);
-    for (const key of Array.from({ length: 12 }, (_, index) => `client ${index}`)) {
-      const results = await Promise.all(
-        isolates.map(({ limiter }) => limiter.reserveAll({ first: key, second: key })),
-      );
-      expect(results.filter(({ success }) => success)).toHaveLength(1);
-    }
+    await connect().code("settle", (await connect().code("reserve", "first", "ann")).receipt, 0);
+    const [[to], from, other] = [site.objects("owner"), site.startIsolate(), site.startIsolate()];
+    site.network.slow({ from: other, to: to as NonNullable<typeof to> }, 600);
+    site.network.slow({ from, to: to as NonNullable<typeof to> }, 1_100);
+
+    const keys = { first: "ann", second: "ann" };
+    const slow = from.limiter.reserveAll(keys);
+    await site.advance(200);
+    const results = await Promise.all([slow, other.limiter.reserveAll(keys)]);
+    expect(results.map(({ success }) => success).sort()).toEqual([false, true]);
   });
 
   it("a rollback keeps charges, credits, usage and an unlimited override, and the keys outlast it", async () => {
