@@ -47,5 +47,5 @@ function describePage({ credits, cursor }: Page): string {
   const rules = [...new Set(credits.map(({ rule }) => quote(rule)))].join(", ");
   const amounts = `${cursor === null ? "" : "at least "}${formatCount(credits.length, "client")} with ${formatCount(total, "credit")}`;
 
-  return `credits are inactive, so customers cannot spend them: ${amounts} under ${rules}. Move them with export --inactive, and import`;
+  return `credits are inactive, so customers may be unable to spend them: ${amounts} under ${rules}. Move them with export --inactive, and import`;
 }

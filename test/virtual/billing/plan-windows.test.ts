@@ -227,6 +227,18 @@ it("the billing day stays across a change of plan, and `usage` reports the month
   expect((await limit(PRO)).reset).toBe(Date.parse("2027-04-05T09:30Z"));
 });
 
+it.each([MIXED, DAILY])("the first invoice has only the requests since the subscription", async (rule) => {
+  const { site, limiter, limit } = await start({ ...rule, usage: true });
+  await limit(FREE, 3);
+  await site.advance(28 * MINUTE);
+  const anchor = site.now;
+  await limiter.setCount("api", "ann", 0, { ...PRO, anchor, idempotencyKey: "subscription-1" });
+  expect(await limit({ ...PRO, anchor }, 2)).toMatchObject({ remaining: 998, reset: anchor + 31 * DAY });
+  await site.advance(40 * DAY);
+  const invoice = await limiter.usage("api", "ann", { anchor, from: anchor });
+  expect(invoice).toMatchObject({ billable: 2, final: true });
+});
+
 it("a new billing day under a daily plan renews no monthly quota", async () => {
   const { site, limit, peek } = await start(MIXED);
   await limit({ ...PRO, anchor: "2027-01-05" }, 900);
