@@ -73,7 +73,7 @@ const hasSameKeys = (keyId: string, rule: Rule): boolean =>
 const differsInIPv6Prefix = (keyId: string, rule: Rule): boolean =>
   Array.from({ length: 129 }).some((_, ipv6Prefix) => hasSameKeys(keyId, { ...rule, ipv6Prefix }));
 
-const hasIPv6 = (key: KeyMessage): boolean =>
+export const hasIPv6 = (key: KeyMessage): boolean =>
   typeof key === "string" ? /ip=.*:/.test(key) : key.bytes === 8;
 
 export const appliesToKey = ({ skipsIPv6 }: EarlierGroup, key: KeyMessage): boolean =>

@@ -14,6 +14,7 @@ export const stampSchema = v.optional(
     hashId: v.string(),
     owners: count,
     keyId: v.optional(v.string()),
+    hasIPv6: flag,
     isCopied: flag,
     copiedFrom: v.optional(v.string()),
   }),

@@ -80,7 +80,9 @@ export async function runJobs(
     jobs,
     ({ key }) => key.hash,
     addFailure,
-    async ({ position, rule, key, client, isMoved, action }) => {
+    async ({ position, rule, key, client, isMoved, ...job }) => {
+      const action = client.completeStamp(job.action);
+
       // An owner announces a removal itself.
       const isRemoval = !("until" in action);
       const options = isRemoval ? FEW_RETRIES : { ...FEW_RETRIES, returnsNews: true as const };

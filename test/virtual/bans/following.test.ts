@@ -1,6 +1,7 @@
 /** Bans, overrides, credits and top-ups follow their client when its rule is edited, or the secret changes. */
 
 import { describe, expect, it } from "vitest";
+import { FOREVER } from "../../../shared/forever.ts";
 import { hashShape } from "../../../shared/rules/ids/rule-ids.ts";
 import { isPlainRun } from "../../length.ts";
 import { DAY, deploy, HOUR, MINUTE, type Rules, SECOND } from "../support/deployment.ts";
@@ -382,12 +383,33 @@ describe("no rule takes another's entries", () => {
   });
 });
 
-it.each([
-  ["hash", 0],
-  ["masked", 1],
-])(
-  "after an edit of ipv6_prefix under KEY_DISPLAY = %s, prune deletes no ban that applies",
-  async (KEY_DISPLAY, known) => {
+it("after an edit of ipv6_prefix, hashed credits and imported bans are listed unless their client has IPv6", async () => {
+  const { code, edit, http, listBans } = await start(month);
+  for (const key of ["203.0.113.9", "ann", "2001:db8:1::1"]) {
+    await code("topUp", "api", key, 5, { carryOver: true });
+    await http("import", { blocks: [{ rule: "api", key, until: FOREVER }] });
+  }
+  await edit({ ...month, ipv6_prefix: 48 });
+
+  expect(await listBans()).toHaveLength(2);
+  expect((await http("credits")).credits).toHaveLength(2);
+  expect((await http("credits?inactive=true")).credits).toHaveLength(1);
+});
+
+it("after an edit of ipv6_prefix, prune keeps a ban whose kind of key is unknown", async () => {
+  const { code, edit, http } = await start(month);
+  await code("override", "api", "ann", 20, "forever");
+  const [{ hash }] = (await code("listOverrides")).overrides;
+  await code("block", "api", hash, "forever", { by: "hash" });
+  await edit({ ...month, ipv6_prefix: 48 });
+
+  expect(await http("prune", { rule: "api" })).toEqual({ removed: 0, complete: true });
+  expect(await code("limit", "api", "ann")).toMatchObject({ reason: "blocked" });
+});
+
+it.each(["hash", "masked"])(
+  "after an edit of ipv6_prefix under KEY_DISPLAY = %s, only the bans of IPv6 clients are inactive",
+  async (KEY_DISPLAY) => {
     const pages = { match: { path: "/**" }, limit: 10, window: "1m" } as const;
     const { site, code, edit, fetch, http, listBans } = await start(pages);
     await site.redeploy({ env: { KEY_DISPLAY } });
@@ -395,8 +417,8 @@ it.each([
     await code("block", "api", "2001:db8:1::1", "forever");
     await edit({ ...pages, ipv6_prefix: 48 });
 
-    expect(await listBans()).toHaveLength(known);
-    expect(await http("prune", { rule: "api" })).toEqual({ removed: known, complete: true });
+    expect(await listBans()).toHaveLength(1);
+    expect(await http("prune", { rule: "api" })).toEqual({ removed: 1, complete: true });
     expect((await fetch("/", { ip: "203.0.113.9" })).status).not.toBe(200);
   },
 );

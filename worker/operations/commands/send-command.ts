@@ -167,7 +167,7 @@ export async function sendToCounter(
   if (action.kind === "peek" && target.hasCounted) {
     handle.limiter.listen(background);
   }
-  const stamped = { ...action, ...stamp };
+  const stamped = target.completeStamp({ ...action, ...stamp });
   const send = (sent: CommandAction) => callOwner(env, rule, named, sent, background);
   const { result, links, counter } =
     action.kind === "peek"
