@@ -17,6 +17,7 @@ export function forgetClient(account: Account, now: EpochMs): void {
   forgetAnchor(account, now);
   applyOverride(account, { kind: "override", limit: null }, now);
   account.topUp = undefined;
+  account.endedTopUp = undefined;
   account.credits = undefined;
   account.overage = undefined;
   account.unrecorded = undefined;

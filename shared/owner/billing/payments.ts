@@ -31,7 +31,7 @@ export const countOwnUsage = (account: Account, now: EpochMs): number =>
 /** Notes what purchases have paid for since the last call, less what has returned to them. Returns that amount. */
 export function notePrepaid(account: Account, now: EpochMs): number {
   chargeCredits(account, now);
-  const prepaid = noteCredits(account, now) + noteTopUp(account, now);
+  const prepaid = noteCredits(account, now) + noteTopUp(account, now) + noteEndedTopUp(account);
   addFigures(account, 0, prepaid, 0);
   return prepaid;
 }
@@ -77,4 +77,15 @@ function noteTopUp(account: Account, now: EpochMs): number {
   const spent = used < base + before ? Math.max(0, used - base) : Math.max(before, spendable);
   account.topUp = { ...topUp, spent, base: used - spent };
   return topUp.spent === undefined && spent > 0 ? Number.NaN : spent - before;
+}
+
+function noteEndedTopUp(account: Account): number {
+  const ended = account.endedTopUp;
+  if (ended === undefined) {
+    return 0;
+  }
+
+  const spent = Math.max(0, Math.min(ended.amount, -ended.free));
+  account.endedTopUp = { ...ended, spent };
+  return spent - ended.spent;
 }

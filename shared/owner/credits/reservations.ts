@@ -10,6 +10,7 @@ import { type EpochMs, earlier, epochMs, NEVER } from "../../time.ts";
 import type { Account } from "../account.ts";
 import type { EndedSlot, ExpiredSlot, QueueSlot } from "../queue/slot-queue.ts";
 import { getAlgorithm } from "../quota/algorithms.ts";
+import { addLateUsage } from "../quota/period-quota.ts";
 import { appendLots, deposit, listWithdrawn, splitLots, sumLots, withdraw } from "./balance.ts";
 import { chargeCredits, getPrice, measure, replacePeriod } from "./credits.ts";
 import { contains, getOwnShare, getOwnUsage } from "./holds.ts";
@@ -115,6 +116,7 @@ function settleHold(account: Account, { slot, cost, at }: EndedSlot, now: EpochM
   if (charge.cost > 0 && (isCurrent || policy.windows)) {
     getAlgorithm(policy).add(account.slots, charge, policy, now);
   }
+  addLateUsage(account, { at: slot.heldAt, cost: cost - price });
   const usage = measure(account, { ...period, logged: period.logged + cost }, isCurrent);
   account.credits = replacePeriod(account.credits, period, {
     ...period,

@@ -88,7 +88,9 @@ export function chargeSlots(
     const quota = getQuota(account);
     // The quota of an expired charge may have been granted again. That must not turn the charge into a debt.
     const isOver = quota.carries === true && getAlgorithm(quota).count([], [spending], quota, now) === 0;
-    if (spending.cost > 0 && !isOver) {
+    if (isOver) {
+      noteLateUsage(account, spending);
+    } else if (spending.cost > 0) {
       chargeAccount(account, spending, now);
     }
     return { ticket, ...spending };
@@ -138,7 +140,7 @@ export function expireOverdue(account: Account, now: EpochMs): void {
  * might pay for it, and `warn_remaining` would take it for quota that is left.
  */
 export function replayExpiries(account: Account, now: EpochMs): void {
-  if ((account.topUp ?? account.credits ?? account.marks) === undefined) {
+  if ((account.topUp ?? account.endedTopUp ?? account.credits ?? account.marks) === undefined) {
     return;
   }
 

@@ -2,8 +2,9 @@
 import { getMaxWindowLength } from "../../calendar.ts";
 import { resolveLimit } from "../../protocol/limit.ts";
 import type { RulePolicy } from "../../protocol/policy.ts";
+import type { Spending } from "../../spending.ts";
 import { after, type DurationMs, type EpochMs, later } from "../../time.ts";
-import type { Account } from "../account.ts";
+import type { Account, TopUp } from "../account.ts";
 import { type ClientQuota, getAlgorithm, listExpiries } from "./algorithms.ts";
 
 /**
@@ -33,6 +34,22 @@ export function getPeriodQuota(account: Account): ClientQuota {
   const { amount, spent = 0, base = 0 } = account.topUp;
   const topUp = amount + (spent < amount ? Math.max(0, base - quota.limit) : 0);
   return { ...quota, limit: quota.limit + topUp, topUp };
+}
+
+/** Removes the top-up of a period that has ended, and keeps what `addLateUsage` needs. */
+export function endTopUp(account: Account, end: EpochMs): void {
+  const { amount, spent = amount, base = 0 } = account.topUp as TopUp;
+  account.topUp = undefined;
+  const limit = getOwnLimit(account);
+  account.endedTopUp = { end, amount: limit && amount - spent, spent: 0, free: Math.max(0, limit - base) };
+}
+
+/** Counts usage against the last top-up, if it belongs to that top-up's period. */
+export function addLateUsage(account: Account, { at, cost }: Spending): void {
+  const ended = account.endedTopUp;
+  if (ended !== undefined && at < ended.end) {
+    account.endedTopUp = { ...ended, free: ended.free - cost };
+  }
 }
 
 /** Returns when usage from the time `at` stops counting. For fixed windows, that is the end of the period. */

@@ -21,7 +21,14 @@ import { getLastUsableAt } from "../leases/leases.ts";
 import { type ClientQuota, cancelUsage, getAlgorithm } from "./algorithms.ts";
 import { advanceAnchor } from "./anchor.ts";
 import { advanceCarriedUsage } from "./carried-usage.ts";
-import { getBaseQuota, getPeriodEnd, getPeriodQuota, isSuspended, readLimit } from "./period-quota.ts";
+import {
+  endTopUp,
+  getBaseQuota,
+  getPeriodEnd,
+  getPeriodQuota,
+  isSuspended,
+  readLimit,
+} from "./period-quota.ts";
 import { changeLimit, dropPurchasedUsage, listPurchasedUsage } from "./plan-window.ts";
 
 export { getOwnLimit, getPeriodEnd, isSuspended } from "./period-quota.ts";
@@ -159,7 +166,7 @@ export function expireTemporaryLimits(account: Account, now: EpochMs): void {
     } else if (account.override?.until === until) {
       changeLimit(account, { override: undefined }, now);
     } else {
-      account.topUp = undefined;
+      endTopUp(account, until);
     }
   }
 }

@@ -33,6 +33,63 @@ const toInvoice = (
   billable,
 });
 
+describe("usage that the owner learns of after its period", () => {
+  const END = "2027-02-01";
+
+  /** Ann has a top-up of 50,000, and has used this much of her plan. */
+  async function startLate(used: number) {
+    const started = await start();
+    await started.site.advanceTo("2027-01-31T23:59:00Z");
+    await started.limiter.limit("api", "ann", { cost: used });
+    await started.limiter.topUp("api", "ann", 50_000);
+    const sumBillable = async (): Promise<number> => {
+      await started.site.advanceTo("2027-02-05");
+      const invoices = [await started.getInvoice(), await started.getInvoice(END)];
+      return invoices.reduce((sum, { billable = Number.NaN }) => sum + billable, 0);
+    };
+    return { ...started, sumBillable };
+  }
+
+  it("is prepaid if it comes from a lease of the top-up", async () => {
+    const { site, isolate, limiter, sumBillable } = await startLate(1_000);
+    const sendUntil = async (end: number): Promise<void> => {
+      while (site.now < end) {
+        await limiter.limit("api", "ann", { request: isolate.createRequest() });
+        await site.advance(100);
+      }
+    };
+    await sendUntil(Date.parse(END) - 2_000);
+    const heal = site.network.cut({ to: "owner" });
+    await sendUntil(Date.parse(END) - 1_000);
+    await site.advanceTo(END);
+    heal();
+    await limiter.peek("api", "ann");
+    expect(await sumBillable()).toBe(1_000);
+  });
+
+  it.each([
+    [1_000, 80, 1_000],
+    [950, 80, 1_000],
+    [500, 80, 580],
+    [1_000, undefined, 1_000],
+  ])(
+    "after %i units, a settlement of %s is billed only as far as the plan had quota",
+    async (used, cost, billable) => {
+      const { site, limiter, sumBillable } = await startLate(used);
+      // With credits, the period of the grant pays for a reservation.
+      await limiter.topUp("api", "ann", 5, CREDITS);
+      const reservation = await limiter.reserve("api", "ann", { cost: 100, hold: "5m" });
+      await site.advance(2 * MINUTE);
+      if (cost !== undefined) {
+        await limiter.settle(reservation.receipt as string, cost);
+      }
+      await site.advance(HOUR);
+      await limiter.peek("api", "ann");
+      expect(await sumBillable()).toBe(billable);
+    },
+  );
+});
+
 it("leaves out credits and refunds, in every kind of report", async () => {
   const { site, isolate, limiter, getInvoice } = await start();
   await limiter.topUp("api", "ann", 500, CREDITS);
