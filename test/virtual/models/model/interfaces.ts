@@ -210,6 +210,10 @@ const NOTHING_REFUNDED = new Accepted("the warning of a refund without effect", 
   `${value}`.startsWith("nothing was refunded"),
 );
 
+const TOP_UP_WAITS = new Accepted("the warning of a top-up under a limit of 0", (value) =>
+  `${value}`.includes("limit is 0"),
+);
+
 /** Returns the whole reply that a call must get. */
 export function buildExpectation(call: Call, plan: Plan, outcome: Outcome, observed: Observed): object {
   const { via, rule, operation } = call;
@@ -230,6 +234,7 @@ export function buildExpectation(call: Call, plan: Plan, outcome: Outcome, obser
   const named = {
     ...result,
     ...(outcome.isIneffective && { warning: NOTHING_REFUNDED }),
+    ...(operation.kind === "topUp" && decision.limit === 0 && { warning: TOP_UP_WAITS }),
   };
   const isUnban = operation.kind === "unban";
   const extra = operation.kind === "limit" ? {} : { duplicate, keptLongerBan };
