@@ -54,9 +54,9 @@ export const WORLDS: readonly WorldSpec[] = [
   ),
   world(
     "ban",
-    "Limit 3 with `block_for`. After the four requests, the client gets banned at an extra isolate.",
+    "Limit 3 with `block_for`, with and without samples. After the four requests, the client gets banned at an extra isolate.",
     [1, 4, 0],
-    each(inexact(3, { ...BANS, lease: 0 })),
+    each(inexact(3, { ...BANS, lease: 0, ...NO_SAMPLES }), inexact(3, { ...BANS, lease: 0 })),
     { banElsewhere: true },
   ),
   world(
@@ -69,6 +69,27 @@ export const WORLDS: readonly WorldSpec[] = [
   world("day", "Limit 3 per calendar day, with grace", [1, 4, 1], each(grace(3, { window: "day" })), {
     edges: true,
   }),
+  world(
+    "day-costs",
+    "Limit 2 per calendar day, without samples; requests cost 1 or 2",
+    [1, 3, 1],
+    each(inexact(2, { window: "day", ...NO_SAMPLES })),
+    { edges: true, costs: [1, 2] },
+  ),
+  world(
+    "old-usage",
+    "Limit 2, without samples. The clock also jumps to the middle of a window, and to 1 ms before each event.",
+    [1, 3, 2],
+    each(grace(2, { grace: 0, ...NO_SAMPLES })),
+    { midway: true, edges: true },
+  ),
+  world(
+    "second-claim",
+    "Limit 3, without samples; requests cost 1 or 2",
+    [2, 3, 1],
+    each(grace(3, { grace: 0, ...NO_SAMPLES })),
+    { costs: [1, 2] },
+  ),
   world(
     "costs",
     "Limits with a ban or with grace; requests cost 1 or 2",
