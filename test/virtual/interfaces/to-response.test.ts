@@ -143,6 +143,23 @@ describe("toHeaders", () => {
     }
   });
 
+  it.each(["limit", "peek", "reserve"] as const)("describes a plan's window after %s", async (method) => {
+    const limits = { free: { limit: 1, window: "day" }, trial: { limit: 1, window: "forever" } } as const;
+    const site = await deploy({ rules: { api: { match: false, limit: 100, window: "month", limits } } });
+    const { limiter, onecount } = site.startIsolate();
+    const reject = async (plan: string) => {
+      await limiter.limit("api", plan, { plan });
+      return onecount.toHeaders(await limiter[method]("api", plan, { plan }));
+    };
+
+    const daily = await reject("free");
+    expect(daily).toMatchObject({
+      "RateLimit-Policy": '"api";q=1;w=86400',
+      RateLimit: `"api";r=0;t=${daily["Retry-After"]}`,
+    });
+    expect(await reject("trial")).toEqual({ "RateLimit-Policy": '"api";q=1', RateLimit: '"api";r=0' });
+  });
+
   it("describes the window of the call, and each of several rules", async () => {
     const rule = { match: false, limit: 1, window: "1m" } as const;
     const site = await deploy({ rules: { api: rule, team: { ...rule, limit: 5 } } });
