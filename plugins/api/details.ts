@@ -1,9 +1,9 @@
 /** The field `details` of `GET /v1/rules?details`, which `onecount check --url` reads. */
 
 import { type Env, readSecret } from "../../platform/env.ts";
-import type { DeploymentDetails } from "../../shared/rules/ids/counter-identity.ts";
+import { type DeploymentDetails, identifyCounters } from "../../shared/rules/ids/counter-identity.ts";
 import type { ResolvedConfig } from "../../worker/engine/config/config.ts";
-import { listLimiters } from "../../worker/engine/config/rule-reader.ts";
+import { listLimiters, startupSettings } from "../../worker/engine/config/rule-reader.ts";
 import { fetchSecretUse } from "./rotation/secret-rotation.ts";
 
 export async function describeDeployment(env: Env, config: ResolvedConfig): Promise<DeploymentDetails> {
@@ -18,7 +18,11 @@ export async function describeDeployment(env: Env, config: ResolvedConfig): Prom
       missingSecrets.push(needed[index] as string);
     }
   }
-  const limiters = listLimiters(config.bindings, config.settings);
+  const limiters = listLimiters(config.bindings, config.settings).map(([settings, rules]) => ({
+    hasOwnRules: settings.definitions !== undefined,
+    isCreatedInRequest: !startupSettings.includes(settings),
+    rules: identifyCounters(rules),
+  }));
   const secrets = config.ok ? config.parts.secrets : undefined;
   if (secrets?.previousProblem !== undefined) {
     problems.add(secrets.previousProblem);

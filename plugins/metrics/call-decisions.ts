@@ -1,7 +1,7 @@
 /** Counts a request once, although both a middleware and calls from its handler decide it. */
 import type { Decision } from "../../shared/isolate/decision.ts";
-import { findCountedDecision, replacesDecision } from "../../worker/http/counted-decisions.ts";
 import type { MiddlewarePass } from "../../worker/http/middleware/limiter-result.ts";
+import { findCountedDecision, replacesDecision } from "./counted-decisions.ts";
 import type { Tally } from "./logic/tally.ts";
 
 /** Counts a call's decision in place of the request's earlier one, unless that is more important. */

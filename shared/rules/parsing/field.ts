@@ -47,16 +47,6 @@ export function formatChoices(values: readonly string[]): string {
 }
 
 /**
- * A step of `v.pipe` that adds keywords to the generated JSON Schema and has no effect on validation. Use it
- * beside a `v.check` or a transformation, which the generator cannot translate. The keywords must accept every
- * value that the validator accepts.
- *
- * A keyword's value may contain schemas. `anyOf` replaces the keywords of the earlier steps.
- */
-export const jsonSchema = <Input>(keywords: Record<string, unknown>) =>
-  v.metadata<Input, Record<string, unknown>>(keywords);
-
-/**
  * Returns all fields with their dotted paths, each table before its nested fields. A field that two tables share
  * is listed under its first path.
  */

@@ -1,8 +1,11 @@
-/** The ranges and the value validators that the fields in rule-fields.ts are built from. */
+/**
+ * The ranges and the value validators that the fields in rule-fields.ts are built from. The generator of the JSON Schema
+ * cannot translate a check or a transformation, so scripts/schema/keywords.ts has their keywords.
+ */
 
 import * as v from "valibot";
 import { CALENDAR_UNITS } from "../../calendar.ts";
-import { TOKEN, TOKEN_CHARACTER } from "../../request/header-value.ts";
+import { TOKEN } from "../../request/header-value.ts";
 import {
   findPartTraits,
   KEY_PART_KINDS,
@@ -11,13 +14,12 @@ import {
 } from "../../request/key-part-kinds.ts";
 import { parseKeyPart } from "../../request/key-parts.ts";
 import { isTable } from "../../table.ts";
-import { type DurationMs, durationMs, parseDuration, UNIT_MS } from "../../time.ts";
+import { type DurationMs, durationMs, parseDuration } from "../../time.ts";
 import { decodeLimit } from "../../unlimited.ts";
 import { LIMIT_MAX, LIMIT_TIMES_WINDOW_MAX } from "../bounds/limit-max.ts";
 import { parseIpRange } from "../lists/ip-ranges.ts";
 import { findPatternError } from "../matching/path-pattern.ts";
 import { isPattern, parseValuePattern } from "../matching/value-pattern.ts";
-import { jsonSchema } from "./field.ts";
 
 export { isTable };
 
@@ -114,9 +116,6 @@ export const fractionSchema = v.pipe(v.number(), v.gtValue(0), v.maxValue(1));
 
 export const autoOr = <const S extends v.GenericSchema>(schema: S) => v.union([v.literal("auto"), schema]);
 
-/** The syntax of a duration in the JSON Schema. */
-export const DURATION_PATTERN = `^\\d{1,9}(\\.\\d{1,6})? ?(${[...UNIT_MS.keys()].join("|")})$`;
-
 export const durationSchema = (min: DurationMs, max: DurationMs) =>
   v.pipe(
     v.string(),
@@ -124,18 +123,13 @@ export const durationSchema = (min: DurationMs, max: DurationMs) =>
     v.check((length) => length !== undefined && length >= min && length <= max),
     // The check above excludes `undefined`, but the type checker does not know that.
     v.transform((length) => length ?? min),
-    jsonSchema({ pattern: DURATION_PATTERN }),
   );
+
+export const hasUniqueItems = <Item>(list: Item[]): boolean => new Set(list).size === list.length;
 
 /** A list of 1 to `max` unique items. */
 export const uniqueList = <Item>(item: v.GenericSchema<unknown, Item>, max: number) =>
-  v.pipe(
-    v.array(item),
-    v.minLength(1),
-    v.maxLength(max),
-    v.check((list) => new Set(list).size === list.length),
-    jsonSchema({ uniqueItems: true }),
-  );
+  v.pipe(v.array(item), v.minLength(1), v.maxLength(max), v.check(hasUniqueItems<Item>));
 
 /** One item or a list of unique items. The result is always a list. */
 export const oneOrList = <Item>(item: v.GenericSchema<unknown, Item>) =>
@@ -157,7 +151,6 @@ export const methodSchema = v.pipe(
 export const pathSchema = v.pipe(
   v.string(),
   v.check((path) => findPatternError(path) === undefined),
-  jsonSchema({ pattern: "^(/|\\*$)" }),
 );
 /** A host in the form of `URL.hostname`: `example.com`, `*.example.com`, `127.0.0.1`, `[::1]`. */
 export const hostSchema = v.pipe(
@@ -171,7 +164,8 @@ export const headerNameSchema = v.pipe(
 );
 const valueSchema = v.pipe(v.string(), v.maxLength(MATCH_VALUE_MAX));
 export const valuesSchema = oneOrList(valueSchema);
-const containsWildcard = { pattern: "[*]" };
+/** A separate validator, because its JSON Schema requires a wildcard. */
+export const likeValueSchema = v.pipe(valueSchema);
 
 /**
  * The accepted values of a header or query parameter: literal values, or patterns such as
@@ -180,7 +174,7 @@ const containsWildcard = { pattern: "[*]" };
 export const valueConditionSchema = v.union([
   valuesSchema,
   v.pipe(
-    v.strictObject({ like: oneOrList(v.pipe(valueSchema, jsonSchema(containsWildcard))) }),
+    v.strictObject({ like: oneOrList(likeValueSchema) }),
     v.transform(({ like }) => like.map(parseValuePattern)),
     v.check((patterns) => patterns.every(isPattern)),
   ),
@@ -231,69 +225,55 @@ export const record = <N extends v.GenericSchema<unknown, string>, V extends v.G
       }
       return Object.fromEntries(entries);
     }),
-    jsonSchema({ type: "object", propertyNames: name, additionalProperties: getValueSchema("") }),
+    v.metadata({ name, getValueSchema }),
   );
 
-/** Returns the regular expression for the parts of one kind. */
-function getPartPattern(kind: KeyPartKind): string {
-  const { name } = KEY_PART_TRAITS[kind];
-  return name === undefined ? kind : `${kind}:${name === "token" ? TOKEN_CHARACTER : "."}{1,128}`;
-}
-
-const HEADER_PART = getPartPattern("header");
-
 /** A part of a key, in canonical form. */
-const keyPart = v.pipe(
+export const keyPart = v.pipe(
   v.string(),
   v.check((raw) => parseKeyPart(raw) !== undefined),
   v.transform((raw) => {
     const part = parseKeyPart(raw);
     return part === undefined ? raw : part.text;
   }),
-  jsonSchema({ pattern: `^(${KEY_PART_KINDS.map(getPartPattern).join("|")})$` }),
 );
 
 export const keySchema = v.pipe(
   uniqueList(keyPart, KEY_PARTS_MAX),
-  v.check((parts) => new Set(parts).size === parts.length && (parts.length === 1 || !parts.includes("all"))),
-  jsonSchema({ not: { minItems: 2, contains: { const: "all" } } }),
+  v.check((parts) => hasUniqueItems(parts) && (parts.length === 1 || !parts.includes("all"))),
 );
 
-const headerPart = v.pipe(
+export const headerPart = v.pipe(
   keyPart,
   v.check((part) => part.startsWith("header:")),
-  jsonSchema({ pattern: `^${HEADER_PART}$` }),
 );
-const RESPONSE_PREFIX = "response-";
+export const RESPONSE_PREFIX = "response-";
 /** The prefix of a `cost.by` that names a field in a JSON response. */
 export const RESPONSE_JSON_PREFIX = `${RESPONSE_PREFIX}json:`;
 /** `response-json:usage.total_tokens`: the path to a field in nested objects. */
 const RESPONSE_FIELD_PATTERN = /^response-json:[^.\s"\\]{1,64}(\.[^.\s"\\]{1,64}){0,7}$/;
+export const responseHeaderPart = v.pipe(
+  v.string(),
+  v.check((raw) => raw.startsWith(RESPONSE_PREFIX)),
+  v.transform((raw) => raw.slice(RESPONSE_PREFIX.length)),
+  headerPart,
+  v.transform((part) => `${RESPONSE_PREFIX}${part}`),
+);
 /** `header:NAME` of the request, or `response-header:NAME` of its response, with the name in lower case. */
 export const costPartSchema = v.union([
   headerPart,
-  v.pipe(
-    v.string(),
-    v.check((raw) => raw.startsWith(RESPONSE_PREFIX)),
-    v.transform((raw) => raw.slice(RESPONSE_PREFIX.length)),
-    headerPart,
-    v.transform((part) => `${RESPONSE_PREFIX}${part}`),
-    jsonSchema({ pattern: `^${RESPONSE_PREFIX}${HEADER_PART}$` }),
-  ),
+  responseHeaderPart,
   v.pipe(v.string(), v.regex(RESPONSE_FIELD_PATTERN)),
 ]);
 export const PLAN_KINDS: readonly KeyPartKind[] = KEY_PART_KINDS.filter(
   (kind) => KEY_PART_TRAITS[kind].selectsPlans,
 );
+export const planPart = v.pipe(
+  keyPart,
+  v.check((part) => findPartTraits(part)?.selectsPlans === true),
+);
 /** The part of a request that selects a plan. Clients must not be able to choose its value freely. */
-export const planPartSchema = v.union([
-  v.literal("code"),
-  v.pipe(
-    keyPart,
-    v.check((part) => findPartTraits(part)?.selectsPlans === true),
-    jsonSchema({ pattern: `^(${PLAN_KINDS.map(getPartPattern).join("|")})$` }),
-  ),
-]);
+export const planPartSchema = v.union([v.literal("code"), planPart]);
 
 /** An entry of `allow` or `deny`, such as `192.0.2.7`, `2001:db8::/32` or `header:x-api-key=secret`. */
 const accessEntry = v.pipe(
@@ -328,7 +308,7 @@ type Plans = Readonly<Record<string, Plan>>;
 
 /** Plans whose names are patterns, in the form of value-pattern.ts. */
 export const patternPlansSchema = record(
-  v.pipe(v.string(), v.transform(parseValuePattern), v.check(isPattern), jsonSchema(containsWildcard)),
+  v.pipe(v.string(), v.transform(parseValuePattern), v.check(isPattern)),
   () => planSchema,
 );
 
@@ -356,12 +336,6 @@ export const plansSchema = (fields: {
     v.check(({ plans }) => {
       const { length } = Object.keys(plans);
       return length >= 1 && length <= PLANS_MAX;
-    }),
-    jsonSchema({
-      properties: fields,
-      required: [PLAN_SELECTOR_FIELD],
-      minProperties: 2,
-      maxProperties: PLANS_MAX + 1,
     }),
   );
 

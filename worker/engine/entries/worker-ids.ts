@@ -20,11 +20,7 @@ export function listWorkerIds(env: Env, settings: Settings, rules: readonly Rule
   // This parses the rules of all limiters, so it waits until a hub has named another id.
   let declared: readonly NamedId[] | undefined;
   const listWorkerRules = (): readonly NamedId[] => {
-    declared ??= listLimiters(env, settings)
-      .flatMap((limiter) => limiter.rules)
-      .flatMap(({ name, version, plans }) =>
-        [version, ...Object.values(plans)].map((version) => ({ name, version })),
-      );
+    declared ??= listLimiters(env, settings).flatMap(([, own]) => own);
     return [...declared, ...byId.values()];
   };
   return { ids: readIds(env).ids, listWorkerRules };

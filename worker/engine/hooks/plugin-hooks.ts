@@ -123,6 +123,11 @@ export interface IsolateHooks extends Partial<IsolateEvents> {
   readonly clientNames?: ClientNames;
   /** Removes a decision from the metrics, or without one an unmatched request. It must not throw. */
   readonly retractDecision?: (decision?: Decision) => void;
+  /**
+   * Makes the metrics count a request once, after a further middleware has decided it. It must not throw.
+   * @param pass a `MiddlewarePass`
+   */
+  readonly keepOneDecision?: (pass: object) => void;
 }
 
 /** The internal shape of a `BuiltInPlugin`. */

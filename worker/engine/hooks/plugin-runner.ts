@@ -58,6 +58,7 @@ export class PluginRunner {
   readonly audit: AuditRecorder | undefined;
   /** `undefined` without the metrics plug-in. */
   readonly retractDecision: IsolateHooks["retractDecision"];
+  readonly keepOneDecision: IsolateHooks["keepOneDecision"];
   readonly #attached: readonly AttachedPlugin[];
   /** A separate list, so that a request does not visit plug-ins that ignore decisions. */
   readonly #decisionListeners: readonly AttachedPlugin[];
@@ -78,7 +79,9 @@ export class PluginRunner {
     this.channels = allHooks.flatMap(({ channel }) => channel ?? []);
     this.usage = allHooks.find(({ usage }) => usage !== undefined)?.usage;
     this.meter = meter ?? (this.usage && this.#guardMeter(this.usage));
-    this.retractDecision = allHooks.find((hooks) => hooks.retractDecision)?.retractDecision;
+    const metrics = allHooks.find((hooks) => hooks.retractDecision);
+    this.retractDecision = metrics?.retractDecision;
+    this.keepOneDecision = metrics?.keepOneDecision;
     this.clientNames = allHooks.find((hooks) => hooks.clientNames)?.clientNames;
     this.audit = allHooks.find(({ audit }) => audit !== undefined)?.audit;
   }

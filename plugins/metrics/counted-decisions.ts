@@ -1,7 +1,7 @@
 /** Makes the metrics count a request once, however many middlewares and calls decide it. */
 import type { Decision } from "../../shared/isolate/decision.ts";
 import { NEVER } from "../../shared/time.ts";
-import type { CountedDecision, MiddlewarePass } from "./middleware/limiter-result.ts";
+import type { CountedDecision, MiddlewarePass } from "../../worker/http/middleware/limiter-result.ts";
 
 /** Ranks decisions as `getPartPriority` ranks the rules of one middleware. A shadow rule's rejection has a retry time. */
 function getPriority({ admitted, retryAt, how }: Decision): number {
