@@ -7,6 +7,9 @@
  *
  * Do not split further than that. Each chunk reuses the same short names, and a bundler that does not minify has to number them.
  */
+import { readFile } from "node:fs/promises";
+import { basename } from "node:path";
+import type { Plugin } from "esbuild";
 
 /** The folder in dist/ for the temporary entry points. The build deletes it. */
 export const TEMPORARY_FOLDER = "temporary";
@@ -27,3 +30,23 @@ const SEPARATE_PARTS = [
 export const TEMPORARY_ENTRIES: Readonly<Record<string, string>> = Object.fromEntries(
   SEPARATE_PARTS.map((source, index) => [`${TEMPORARY_FOLDER}/${index}`, source]),
 );
+
+/** The part of the core that each half of a plug-in runs in. */
+const HOSTS: Readonly<Record<string, string>> = {
+  "isolate.ts": "../../worker/library/create-limiter.ts",
+  "object.ts": "../../coordinator/compose.ts",
+};
+
+/**
+ * Lets each half of a plug-in reach its whole host, without which no Worker has it. Otherwise the core would be split by
+ * the modules that each plug-in happens to import.
+ */
+export const joinPluginsToCore: Plugin = {
+  name: "join-plugins-to-core",
+  setup({ onLoad }) {
+    onLoad({ filter: /[/\\]plugins[/\\]\w+[/\\](?:isolate|object)\.ts$/ }, async ({ path }) => ({
+      contents: `${await readFile(path, "utf8")}export {} from "${HOSTS[basename(path)]}";`,
+      loader: "ts",
+    }));
+  },
+};

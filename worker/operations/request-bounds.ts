@@ -3,7 +3,8 @@
  * unused schemas of a module that the core imports.
  */
 
-import { SLOT_HOLD_MAX, SLOT_WAIT_MAX } from "../../shared/protocol/commands.ts";
+import { SLOT_WAIT_MAX } from "../../shared/protocol/commands.ts";
+import { SLOT_HOLD_MAX } from "../../shared/rules/bounds/lease-limits.ts";
 import { LIMIT_MAX } from "../../shared/rules/parsing/rule-schema.ts";
 
 /** The maximum key length. A key must fit in a URL path of the HTTP API. */

@@ -5,7 +5,8 @@
  * the later rules before it waits, so the one that has got furthest succeeds.
  */
 
-import { CONTENTION_MAX, SLOT_HOLD_MAX } from "../../shared/protocol/commands.ts";
+import { CONTENTION_MAX } from "../../shared/protocol/commands.ts";
+import { SLOT_HOLD_MAX } from "../../shared/rules/bounds/lease-limits.ts";
 import { DEFAULT_HOLD_MS } from "../engine/owners/acquire.ts";
 import { forbidRepeat } from "../engine/owners/command.ts";
 import { type Call, resolveRequest, type Scope, shareCredentials } from "./call.ts";
@@ -65,7 +66,9 @@ export async function reserveAll(
       part.held = undefined;
       return settle(scope, receipt, 0);
     };
-    const releasing = Promise.all(released.filter(({ held }) => held && !(keepsEarlier && held.duplicate)).map(cancel));
+    const releasing = Promise.all(
+      released.filter(({ held }) => held && !(keepsEarlier && held.duplicate)).map(cancel),
+    );
     scope.background.waitUntil(releasing.catch(() => {}));
     return forbidRepeat(releasing, "the cost could be charged twice");
   }

@@ -1,7 +1,8 @@
 /** Warns about a key that a client can choose or omit. */
 import { findPartKind, isNamedKind } from "../../../shared/request/key-part-kinds.ts";
+import { isEnforced } from "../../../shared/rules/enforced.ts";
 import { isPattern } from "../../../shared/rules/matching/value-pattern.ts";
-import { isEnforced, type Rule } from "../../../shared/rules/rule.ts";
+import type { Rule } from "../../../shared/rules/rule.ts";
 import type { RuleCheck } from "../context/check-types.ts";
 import type { Finding } from "../context/finding.ts";
 import type { RuleWithPlans } from "../context/rule-groups.ts";

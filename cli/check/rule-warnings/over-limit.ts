@@ -1,7 +1,8 @@
 /** Warns about the fields that control what happens to a client near or over its limit. */
 import { ALGORITHMS } from "../../../shared/algorithms/table.ts";
+import { isEnforced } from "../../../shared/rules/enforced.ts";
 import { isTable } from "../../../shared/rules/parsing/rule-schema.ts";
-import { isEnforced, type Rule } from "../../../shared/rules/rule.ts";
+import type { Rule } from "../../../shared/rules/rule.ts";
 import { formatDuration } from "../../../shared/time.ts";
 import type { RuleCheck } from "../context/check-types.ts";
 import type { Finding } from "../context/finding.ts";

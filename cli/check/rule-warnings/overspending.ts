@@ -1,8 +1,9 @@
 /** Warns about quotas that a client can exceed by far more than their author expects. */
 
 import { getLocalAllowance } from "../../../shared/rules/bounds/bound.ts";
+import { isEnforced } from "../../../shared/rules/enforced.ts";
 import { isTable } from "../../../shared/rules/parsing/rule-schema.ts";
-import { isEnforced, type Rule } from "../../../shared/rules/rule.ts";
+import type { Rule } from "../../../shared/rules/rule.ts";
 import type { RuleCheck } from "../context/check-types.ts";
 import type { Finding } from "../context/finding.ts";
 

@@ -26,8 +26,9 @@ import { ALGORITHMS, MAX_ALLOWED } from "../../../shared/algorithms/table.ts";
 import { type Calendar, MIN_WINDOW_LENGTH } from "../../../shared/calendar.ts";
 import { getLocalAllowance } from "../../../shared/rules/bounds/bound.ts";
 import { dependsOnResponse } from "../../../shared/rules/costs/response-cost.ts";
+import { isEnforced } from "../../../shared/rules/enforced.ts";
 import { listExceptions } from "../../../shared/rules/matching/exceptions.ts";
-import { isEnforced, type Rule } from "../../../shared/rules/rule.ts";
+import type { Rule } from "../../../shared/rules/rule.ts";
 import { coversConditions, coversRule } from "./overlaps.ts";
 
 /** True if `rule` never acts because `other` always rejects the client first. */

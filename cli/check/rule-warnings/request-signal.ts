@@ -1,6 +1,6 @@
 /** Warns about queues that cannot notice that a client has disconnected. */
 
-import { isEnforced } from "../../../shared/rules/rule.ts";
+import { isEnforced } from "../../../shared/rules/enforced.ts";
 import type { Scope } from "../../config/worker-config.ts";
 import type { RuleCheck } from "../context/check-types.ts";
 

@@ -1,5 +1,5 @@
 /** Warns about a limit of 0. In some other tools, it means unlimited. */
-import { isEnforced } from "../../../shared/rules/rule.ts";
+import { isEnforced } from "../../../shared/rules/enforced.ts";
 import { LOG_EVENT } from "../../project/warning-codes.ts";
 import type { RuleCheck } from "../context/check-types.ts";
 import type { Finding } from "../context/finding.ts";

@@ -16,7 +16,7 @@ import {
   type LimitStatus,
   SHORT_WAIT_MAX,
 } from "../../protocol/messages.ts";
-import { isEnforced } from "../../rules/rule.ts";
+import { isEnforced } from "../../rules/enforced.ts";
 import {
   after,
   between,

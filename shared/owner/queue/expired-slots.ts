@@ -4,7 +4,7 @@
  * charge, and a late settlement corrects it once.
  */
 import { ALGORITHMS } from "../../algorithms/table.ts";
-import { SLOT_HOLD_MAX } from "../../protocol/commands.ts";
+import { SLOT_HOLD_MAX } from "../../rules/bounds/lease-limits.ts";
 import { after, type DurationMs, durationMs, type EpochMs, later, NEVER } from "../../time.ts";
 import type { Account } from "../account.ts";
 import type { ExpiredSlot } from "./slot-queue.ts";

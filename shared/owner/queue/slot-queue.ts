@@ -17,9 +17,10 @@
  * weeks old. They therefore count as absent until one of them polls again.
  */
 
-import { SLOT_HOLD_MAX, SLOT_WAIT_MAX } from "../../protocol/commands.ts";
+import { SLOT_WAIT_MAX } from "../../protocol/commands.ts";
 import type { Lots } from "../../protocol/credits.ts";
 import type { StatedLimit } from "../../protocol/messages.ts";
+import { SLOT_HOLD_MAX } from "../../rules/bounds/lease-limits.ts";
 import { RESPONSE_TIME_MAX } from "../../rules/costs/response-cost.ts";
 import { insertSpending, type Spending, sumCosts } from "../../spending.ts";
 import {

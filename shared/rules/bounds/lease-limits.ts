@@ -42,3 +42,6 @@ export const getMaxLeased = (limit: number, windowMs: DurationMs, burst: number 
 
 /** The longest claim, unless two windows are longer. */
 export const CLAIM_MAX: DurationMs = durationMs(120_000);
+
+/** The longest time for which a queue slot reserves quota. */
+export const SLOT_HOLD_MAX: DurationMs = durationMs(3_600_000);

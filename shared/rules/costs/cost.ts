@@ -1,5 +1,5 @@
 /** Converts costs from code, headers and bodies to the whole numbers that are counted. */
-import { LIMIT_MAX } from "../parsing/rule-schema.ts";
+import { LIMIT_MAX } from "../bounds/limit-max.ts";
 import type { Rule } from "../rule-types.ts";
 
 /**

@@ -4,7 +4,7 @@
  */
 
 import { type DurationMs, durationMs } from "../../time.ts";
-import { LIMIT_MAX } from "../parsing/rule-schema.ts";
+import { LIMIT_MAX } from "../bounds/limit-max.ts";
 import type { ResponseCondition, ResponseCost, Rule } from "../rule-types.ts";
 import { isUnservedStatus, NO_OUTCOME_STATUS } from "./attempt-status.ts";
 import { parseCostText } from "./cost.ts";

@@ -5,7 +5,7 @@
 import { ACTIVE_TIMEOUT } from "../../../../shared/isolate/timeouts.ts";
 import type { Accounts } from "../../../../shared/owner/accounts.ts";
 import type { GrantReply, LeaseReply, LeaseRequest } from "../../../../shared/protocol/messages.ts";
-import { isEnforced } from "../../../../shared/rules/rule.ts";
+import { isEnforced } from "../../../../shared/rules/enforced.ts";
 import type { ExecutedCommand, Owner } from "../../owner.ts";
 import type { Request } from "../../request.ts";
 import type { SentRequest } from "../history.ts";

@@ -4,7 +4,8 @@
  */
 import { isDeepStrictEqual } from "node:util";
 import type { GrantReply, LeaseReply, LeaseRequest } from "../../../../shared/protocol/messages.ts";
-import { isEnforced, type Rule } from "../../../../shared/rules/rule.ts";
+import { isEnforced } from "../../../../shared/rules/enforced.ts";
+import type { Rule } from "../../../../shared/rules/rule.ts";
 import type { Report } from "../../checks/checker.ts";
 import type { Owner } from "../../owner.ts";
 import { type History, listWaiting, type SentRequest } from "../history.ts";
