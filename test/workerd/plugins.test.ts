@@ -3,10 +3,11 @@ import { createExecutionContext } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { Hono } from "hono";
 import { AutoRouter } from "itty-router";
-import { describe, expect, it, vi } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { api } from "../../plugins/api/isolate.ts";
 import { metrics } from "../../plugins/metrics/isolate.ts";
 import { usage, usageObjects } from "../../plugins/usage/index.ts";
+import { UsageMeter } from "../../plugins/usage/meter.ts";
 import { createLimiter, type DecisionEvent, type LimiterOptions, type Observer } from "../../presets/core.ts";
 import { rateLimit } from "../../presets/hono.ts";
 import { rateLimit as ittyRateLimit } from "../../presets/itty.ts";
@@ -186,21 +187,9 @@ it("a built-in plug-in whose hooks throw does not let requests pass", async () =
   const fail = (): never => {
     throw new Error("a bug");
   };
-  const recorder = {
-    count: fail,
-    getUser: fail,
-    add: fail,
-    getUsageKey: fail,
-    findUsageKey: fail,
-    record: fail,
-    cut: fail,
-    read: fail,
-    readRefundable: fail,
-    erase: fail,
-  };
   const broken: PluginDefinition = {
     ...usage,
-    attach: () => ({ onDecision: fail, onOwnerReply: fail, usage: recorder }),
+    attach: () => ({ onDecision: fail, onOwnerReply: fail }),
   };
   expect(await createCoreClient([broken], { usage: true }).sendMany(5)).toEqual(LIMITED);
   expect(listErrors("plugin-failed")).toMatchObject([
@@ -211,6 +200,16 @@ it("a built-in plug-in whose hooks throw does not let requests pass", async () =
       version: expect.any(String),
     },
   ]);
+});
+
+it("an error while usage is counted is logged once, and the request is still limited", async () => {
+  const listErrors = captureErrors();
+  const count = vi.spyOn(UsageMeter.prototype, "count").mockImplementation(() => {
+    throw new Error("a bug");
+  });
+  onTestFinished(() => count.mockRestore());
+  expect(await createCoreClient([usage], { usage: true }).sendMany(5)).toEqual(LIMITED);
+  expect(listErrors("plugin-failed")).toMatchObject([{ plugin: "usage", error: "Error: a bug" }]);
 });
 
 describe("a missing plug-in", () => {

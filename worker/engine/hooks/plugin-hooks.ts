@@ -11,6 +11,7 @@ import type { Meter } from "../../../shared/isolate/request-decider.ts";
 import type { KeyMessage } from "../../../shared/keys/key.ts";
 import type { KeyHash } from "../../../shared/protocol/policy.ts";
 import type { CountedRequest } from "../../../shared/rules/keys/request-key.ts";
+import type { Rule } from "../../../shared/rules/rule.ts";
 import type { RuleSet } from "../../../shared/rules/rule-set.ts";
 import type { EpochMs } from "../../../shared/time.ts";
 import type { DerivedSecrets } from "../config/secret.ts";
@@ -77,9 +78,11 @@ export interface UsageRecorder extends Meter {
   ): void;
   /**
    * Implements `limiter.usage`.
+   * @param scope a `Scope`
    * @param handle a `RuleHandle`
+   * @param call a `Call`
    */
-  read(env: Env, handle: object, key: string, options: object): Promise<UsageResult>;
+  read(scope: object, handle: object, call: object, options: object): Promise<UsageResult>;
   /**
    * Returns how much of the usage in the period of a charge can still be refunded, if that is known.
    * @param handle a `RuleHandle`
@@ -119,6 +122,10 @@ export interface IsolateHooks extends Partial<IsolateEvents> {
   /** The data that the plug-in sends to its Durable Object half. */
   readonly channel?: OutboxChannel;
   readonly usage?: UsageRecorder;
+  /** The part of `usage` that is called during a decision. It must not throw. */
+  readonly meter?: Meter;
+  /** Returns a meter for these rules of another window, which records under the rule with this index. */
+  readonly forwardMeter?: (baseIndex: number, rules: readonly Rule[]) => Meter;
   readonly audit?: AuditRecorder;
   readonly clientNames?: ClientNames;
   /** Removes a decision from the metrics, or without one an unmatched request. It must not throw. */
@@ -136,8 +143,11 @@ export interface PluginDefinition extends BuiltInPlugin {
   readonly requires?: readonly BuiltInPlugin["name"][];
   /** A plug-in that this one contains. It is ignored if it is listed as well. */
   readonly includes?: BuiltInPlugin["name"];
-  /** Called once for each limiter. */
-  attach?(host: IsolateHost): IsolateHooks;
+  /**
+   * Called once for each limiter.
+   * @param onFault logs an error of the plug-in
+   */
+  attach?(host: IsolateHost, onFault: (error: unknown) => void): IsolateHooks;
   readonly serve?: ServeRequest;
 }
 

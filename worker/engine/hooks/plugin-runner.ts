@@ -53,8 +53,8 @@ export class PluginRunner {
   readonly clientNames: IsolateHooks["clientNames"];
   /** `undefined` without the usage plug-in, or if no rule records usage. */
   readonly usage: UsageRecorder | undefined;
-  /** The part of `usage` that is called during a decision. It never throws. */
-  readonly meter: Meter | undefined;
+  readonly meter: IsolateHooks["meter"];
+  readonly forwardMeter: IsolateHooks["forwardMeter"];
   readonly audit: AuditRecorder | undefined;
   /** `undefined` without the metrics plug-in. */
   readonly retractDecision: IsolateHooks["retractDecision"];
@@ -69,7 +69,10 @@ export class PluginRunner {
   readonly #failed = new Set<string>();
 
   constructor({ builtIn, observers = [], bindings, meter }: LimiterPlugins, host: IsolateHost) {
-    this.#attached = builtIn.map((plugin) => ({ name: plugin.name, hooks: plugin.attach?.(host) ?? {} }));
+    this.#attached = builtIn.map(({ name, attach }) => ({
+      name,
+      hooks: attach?.(host, (error) => this.#logFault(name, error)) ?? {},
+    }));
     this.#decisionListeners = this.#attached.filter(({ hooks }) => hooks.onDecision !== undefined);
     this.#observers = observers;
     this.#observerEnv = Object.freeze(observers.length === 0 ? {} : { ...bindings });
@@ -77,8 +80,10 @@ export class PluginRunner {
 
     const allHooks = this.#attached.map(({ hooks }) => hooks);
     this.channels = allHooks.flatMap(({ channel }) => channel ?? []);
-    this.usage = allHooks.find(({ usage }) => usage !== undefined)?.usage;
-    this.meter = meter ?? (this.usage && this.#guardMeter(this.usage));
+    const recorder = allHooks.find(({ usage }) => usage !== undefined);
+    this.usage = recorder?.usage;
+    this.meter = meter ?? recorder?.meter;
+    this.forwardMeter = recorder?.forwardMeter;
     const metrics = allHooks.find((hooks) => hooks.retractDecision);
     this.retractDecision = metrics?.retractDecision;
     this.keepOneDecision = metrics?.keepOneDecision;
@@ -147,46 +152,6 @@ export class PluginRunner {
     }
   }
 
-  /** Wraps a meter, so that its errors are logged instead of thrown. */
-  #guardMeter(meter: Meter): Meter {
-    return {
-      count: (request, part, isAdmitted, now) => {
-        try {
-          meter.count(request, part, isAdmitted, now);
-        } catch (error) {
-          this.#logFault("usage", error);
-        }
-      },
-
-      onWait: (request, part, client) => {
-        try {
-          meter.onWait?.(request, part, client);
-        } catch (error) {
-          this.#logFault("usage", error);
-        }
-      },
-
-      getUser: (request, part) => {
-        try {
-          return meter.getUser(request, part);
-        } catch (error) {
-          this.#logFault("usage", error);
-          return UNKNOWN_USER;
-        }
-      },
-
-      add: (ruleIndex, user, cost, now) => {
-        try {
-          if (user !== UNKNOWN_USER) {
-            meter.add(ruleIndex, user, cost, now);
-          }
-        } catch (error) {
-          this.#logFault("usage", error);
-        }
-      },
-    };
-  }
-
   #logFault(plugin: string, error: unknown): void {
     if (this.#failed.has(plugin)) {
       return;
@@ -195,9 +160,6 @@ export class PluginRunner {
     writeLog("error", () => ({ event: "plugin-failed", plugin, ...describeFault(error) }));
   }
 }
-
-/** Stands for a client that the meter failed to identify. */
-const UNKNOWN_USER = {};
 
 function buildDecisionEvent(
   { rules, hashers, pop }: ClientStore,

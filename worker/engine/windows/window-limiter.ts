@@ -2,10 +2,9 @@
  * Counts the calls of one rule that use another window. It records their usage under the base rule, and
  * follows that rule's mode.
  */
-import type { RulePart } from "../../../shared/isolate/part.ts";
-import type { Meter } from "../../../shared/isolate/request-decider.ts";
+
 import { getVariantId } from "../../../shared/rules/ids/variant-id.ts";
-import type { CountedRequest, KeyAndCost } from "../../../shared/rules/keys/request-key.ts";
+
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { removeLocalQuota } from "../../../shared/rules/without-owners.ts";
 import { type EpochMs, epochMs } from "../../../shared/time.ts";
@@ -37,7 +36,7 @@ export class WindowLimiter extends Limiter {
       env,
       hasHub ? rules : rules.map(removeLocalQuota),
       secrets,
-      { ...plugins, builtIn, meter: forwardUsage(base, baseIndex, rules) },
+      { ...plugins, builtIn, meter: base.plugins.forwardMeter?.(baseIndex, rules) },
       hasHub ? SMALL_TABLE : MINIMAL_TABLE,
     );
 
@@ -80,31 +79,4 @@ export class WindowLimiter extends Limiter {
       super.flushOutbox(now, ctx);
     }
   }
-}
-
-function forwardUsage(base: Limiter, baseIndex: number, rules: readonly Rule[]): Meter | undefined {
-  const { meter } = base.plugins;
-  if (meter === undefined) {
-    return undefined;
-  }
-
-  // A candidate has its own records. It follows its rule's plans in both limiters.
-  const toBaseIndex = (index: number): number => baseIndex + (rules[index]?.isCandidate ? index : 0);
-  const toBase = (keyAndCost: KeyAndCost, part: RulePart): [KeyAndCost, RulePart] => {
-    const index = toBaseIndex(part.index);
-    const limits = base.clients.localLimits[index] as RulePart["limits"];
-    const request = keyAndCost as CountedRequest;
-    const key = {
-      ...request,
-      getKey: () => request.getKey(part.index),
-      getKeyText: () => request.getKeyText(part.index),
-    };
-    return [key, { ...part, index, limits, client: undefined }];
-  };
-
-  return {
-    count: (request, part, isAdmitted, now) => meter.count(...toBase(request, part), isAdmitted, now),
-    getUser: (request, part) => meter.getUser(...toBase(request, part)),
-    add: (index, user, cost, now) => meter.add(toBaseIndex(index), user, cost, now),
-  };
 }
