@@ -33,7 +33,7 @@ export const TEMPORARY_ENTRIES: Readonly<Record<string, string>> = Object.fromEn
 
 /** The part of the core that each half of a plug-in runs in. */
 const HOSTS: Readonly<Record<string, string>> = {
-  "isolate.ts": "../../worker/library/create-limiter.ts",
+  "isolate.ts": "../../worker/library/build-limiter.ts",
   "object.ts": "../../coordinator/compose.ts",
 };
 

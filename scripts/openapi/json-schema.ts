@@ -1,6 +1,7 @@
 /** Attaches descriptions to valibot schemas, and converts them to the JSON Schema dialect of OpenAPI 3.1. */
 import { type ConversionConfig, toJsonSchemaDefs } from "@valibot/to-json-schema";
 import * as v from "valibot";
+import { findKeywords } from "../schema/keywords.ts";
 
 /** A JSON Schema. Only the keywords that the generators read have a type. */
 export interface JsonSchema {
@@ -39,8 +40,9 @@ const toRef = (name: string): string => `#/components/schemas/${name}`;
 
 /** The converter stops at a transformation, so it misses the pattern of a duration, which follows one. */
 function findPattern(step: object): { pattern?: string } | undefined {
-  const { pipe = [], metadata } = step as { pipe?: object[]; metadata?: { pattern?: string } };
-  return metadata?.pattern === undefined ? pipe.map(findPattern).find(Boolean) : metadata;
+  const { pipe = [] } = step as { pipe?: object[] };
+  const pattern = findKeywords(step)?.pattern;
+  return typeof pattern === "string" ? { pattern } : pipe.map(findPattern).find(Boolean);
 }
 
 /** The converter throws on a constraint that it cannot express, so none is lost unnoticed. */

@@ -69,13 +69,13 @@ const KEYWORDS = new Map<unknown, Keywords>([
 export interface Validator {
   readonly requirement?: unknown;
   readonly operation?: unknown;
-  /** Set by `record` in rule-schema.ts. */
-  readonly metadata?: { readonly name: v.GenericSchema; getValueSchema(name: string): v.GenericSchema };
+  /** `record` in rule-schema.ts sets these two fields. */
+  readonly metadata?: { readonly name: v.GenericSchema; getValueSchema?(name: string): v.GenericSchema };
 }
 
 export function findKeywords(validator: Validator): Keywords | undefined {
   const { requirement, operation, metadata } = validator;
-  if (metadata !== undefined) {
+  if (metadata?.getValueSchema !== undefined) {
     return {
       type: "object",
       propertyNames: metadata.name,
