@@ -10,7 +10,7 @@ import type { Account, Overage } from "../account.ts";
 import { sumLots } from "../credits/balance.ts";
 import { PERIODS_MAX } from "../credits/credits.ts";
 import { contains, getEarlierShares, listHeldCredits } from "../credits/holds.ts";
-import { getOwnLimit, getPeriodEnd } from "../quota/quota.ts";
+import { getOwnLimit, getPeriodEnd } from "../quota/period-quota.ts";
 import { addFigures, countOwnUsage } from "./payments.ts";
 
 export const getOverageExpiry = ({ overage }: Account): EpochMs =>

@@ -11,7 +11,8 @@ import type { EpochMs } from "../../time.ts";
 import type { Account, Figures } from "../account.ts";
 import { sumLots } from "../credits/balance.ts";
 import { chargeCredits, getDebt, getSpentCredits } from "../credits/credits.ts";
-import { countUsage, getOwnLimit, getTopUpExpiry } from "../quota/quota.ts";
+import { getOwnLimit } from "../quota/period-quota.ts";
+import { countUsage, getTopUpExpiry } from "../quota/total-quota.ts";
 
 export function addFigures(account: Account, ...added: Figures): void {
   if (added.some((figure) => figure !== 0)) {

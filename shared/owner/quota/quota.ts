@@ -10,28 +10,17 @@ import type { Spending } from "../../spending.ts";
 import type { DurationMs, EpochMs } from "../../time.ts";
 import { after, durationMs, earlier, later, NEVER, soonest } from "../../time.ts";
 import { type Account, getBannedUntil, omitBans } from "../account.ts";
-import {
-  advanceCredits,
-  getCreditPeriodEnd,
-  getCreditQuota,
-  getLeasedExcess,
-  getSpentCredits,
-} from "../credits/credits.ts";
+import { advanceCredits, getCreditPeriodEnd, getLeasedExcess, getSpentCredits } from "../credits/credits.ts";
 import { getLastUsableAt } from "../leases/leases.ts";
 import { type ClientQuota, cancelUsage, getAlgorithm } from "./algorithms.ts";
 import { advanceAnchor } from "./anchor.ts";
 import { advanceCarriedUsage } from "./carried-usage.ts";
-import {
-  endTopUp,
-  getBaseQuota,
-  getPeriodEnd,
-  getPeriodQuota,
-  isSuspended,
-  readLimit,
-} from "./period-quota.ts";
+import { endTopUp, getBaseQuota, getPeriodQuota, readLimit } from "./period-quota.ts";
 import { changeLimit, dropPurchasedUsage, listPurchasedUsage } from "./plan-window.ts";
+import { countUsage, getQuota, getTopUpExpiry } from "./total-quota.ts";
 
 export { getOwnLimit, getPeriodEnd, isSuspended } from "./period-quota.ts";
+export { countUsage, getQuota, getTopUpExpiry };
 
 /**
  * The number of earlier limits that are remembered. The oldest of them stands in for all limits before it.
@@ -44,25 +33,6 @@ const FORMER_LIMITS_MAX = 16;
  */
 export const SLOT_RETRY_DELAY: DurationMs = durationMs(1_000);
 
-/** The policy with the limit that is in force, plus the client's top-ups and credits. */
-export function getQuota(account: Account): ClientQuota {
-  const quota = getPeriodQuota(account);
-  if (account.credits === undefined || isSuspended(account)) {
-    return quota;
-  }
-  const credits = getCreditQuota(account, account.credits, readLimit(quota));
-  if (credits === 0) {
-    return quota;
-  }
-  return {
-    ...quota,
-    none: false,
-    limit: readLimit(quota) + credits,
-    topUp: (quota.topUp ?? 0) + credits,
-    credits,
-  };
-}
-
 /** Returns the quota that goes with `getUsedQuota`, which does not count unused leases. */
 export function getShownQuota(account: Account, now: EpochMs): ClientQuota {
   const quota = getQuota(account);
@@ -73,10 +43,6 @@ export function getShownQuota(account: Account, now: EpochMs): ClientQuota {
   const excess = getLeasedExcess(account, now);
   return { ...quota, limit: limit - excess, topUp: topUp - excess, credits: credits - excess };
 }
-
-/** Returns when the client's top-ups end, or NEVER if it has none. */
-export const getTopUpExpiry = ({ topUp, policy }: Account): EpochMs =>
-  topUp === undefined ? NEVER : getPeriodEnd(policy, topUp.at);
 
 /** Returns the quota that isolates have to add to the limit, and until when. Returns `undefined` if there is none. */
 export function getExtraQuota(account: Account): { amount: number; until: EpochMs } | undefined {
@@ -176,12 +142,6 @@ export function projectAccount(account: Account, time: EpochMs): Account {
   const projected = { ...account };
   expireTemporaryLimits(projected, time);
   return projected;
-}
-
-/** Returns the cost that counts now, from the reported usage and from `others`. */
-export function countUsage(account: Account, others: readonly Spending[], now: EpochMs): number {
-  const quota = getQuota(account);
-  return getAlgorithm(quota).count(account.slots, others, quota, now);
 }
 
 /** Returns the client's default hold. Leases and reservations do not reduce it, because a request waits for them. */

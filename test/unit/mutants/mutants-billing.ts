@@ -45,7 +45,7 @@ export const BILLING_MUTANTS: readonly Mutant[] = [
     name: "a top-up outlasts its period",
     edits: [
       edit(
-        "owner/quota/quota.ts",
+        "owner/quota/total-quota.ts",
         "getPeriodEnd(policy, topUp.at)",
         "getPeriodEnd(policy, getPeriodEnd(policy, topUp.at))",
       ),

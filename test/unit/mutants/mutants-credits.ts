@@ -31,7 +31,7 @@ export const CREDIT_MUTANTS: readonly Mutant[] = [
   createMutant(
     "credits cannot be spent under a limit of 0",
     1,
-    edit("owner/quota/quota.ts", "none: false,", ""),
+    edit("owner/quota/total-quota.ts", "none: false,", ""),
   ),
   createMutant(
     "the row lacks the credits",
