@@ -333,15 +333,16 @@ it("the usage since an erasure survives a further edit", async () => {
   const { site, code, change } = await start(monthly);
   await code("limit", "api", "ann");
   await change({ owners: 64 });
-  await code("limit", "api", "ann");
+  const { limiter } = site.startIsolate();
+  await limiter.limit("api", "ann");
 
   // The erasure reaches the first address last, and its empty account then arrives first.
   const [first, second] = site.objects("owner").map(({ name }) => name);
   const heal = site.network.slow({ to: first as string }, 300);
-  await code("forget", "api", "ann");
+  await limiter.forget("api", "ann");
   heal();
-  await site.advance(MINUTE);
-  await code("limit", "api", "ann", { cost: 300 });
+  await site.advance(SECOND);
+  await limiter.limit("api", "ann", { cost: 300 });
   await change({ owners: 32 });
   site.network.slow({ to: second as string }, 300);
   expect(await code("charge", "api", "ann", 1)).toMatchObject({ used: 301 });

@@ -142,6 +142,12 @@ export interface Account {
 /** Returns the anchor of a calendar window, or the end of any window that is aligned by the key. */
 export type GetOrigin = (version: Version) => number | undefined;
 
+/** The figures of `warn_remaining`. */
+interface Left {
+  readonly left: number;
+  readonly quota: number;
+}
+
 type Expectation = Record<string, unknown>;
 type StepOf<Kind> = Step & { readonly kind: Kind };
 
@@ -201,7 +207,7 @@ export class Model {
   readonly #account: Account;
   readonly #getOrigin: GetOrigin;
   /** What was left for `warn_remaining` before the step, under its plan. */
-  #leftBefore: number | undefined;
+  #before: Left | undefined;
 
   constructor(account: Account, getOrigin: GetOrigin) {
     this.#account = account;
@@ -221,7 +227,7 @@ export class Model {
     assume(step.kind !== "settle" || step.id in account.receipts);
 
     const before = { limit: account.planLimit, override: account.override };
-    this.#leftBefore = this.#measureLeft();
+    this.#before = this.#measureLeft();
     const expectation = this.#call(step);
     if (account.planLimit !== undefined) {
       this.#period.quota = this.#getQuota();
@@ -245,14 +251,16 @@ export class Model {
   }
 
   /** Returns the quota and the credits that are left or reserved, unless that is unspecified. */
-  #measureLeft(): number | undefined {
+  #measureLeft(): Left | undefined {
     const { planLimit, override, debt, version } = this.#account;
     const isPlain = this.#isSure && debt === 0 && this.#open.every(({ period }) => period === this.#period);
     if (!isPlain || (planLimit ?? override) === undefined || override?.limit === 0) {
       return undefined;
     }
     const { used, limit } = this.#measure();
-    return Math.max(0, (isSliding(version) ? this.#getQuota() : limit) - used);
+    const quota = isSliding(version) ? this.#getQuota() : limit;
+    const left = Math.max(0, quota - used);
+    return { left, quota: left === 0 && this.#getLimit() === 0 ? 0 : quota };
   }
 
   #warnRemaining(
@@ -283,8 +291,9 @@ export class Model {
       now,
       limit,
       stated: statesPlan ? this.#readLimit(step as Terms) : undefined,
-      before: this.#leftBefore,
-      after: this.#measureLeft(),
+      before: this.#before?.left,
+      after: this.#measureLeft()?.left,
+      quota: this.#before?.quota,
       effect: (!duplicate && effects[step.kind]) || "none",
       reachesOwner: step.kind === "peek" || (success !== false && served !== 0),
       isBurst: step.kind === "burst",
@@ -826,17 +835,18 @@ export class Model {
       account.planWindow = window;
       this.#switchWindow();
     }
-    this.#leftBefore = this.#measureLeft();
+    this.#before = this.#measureLeft();
   }
 
   #burst(step: StepOf<"burst"> & Terms & { cost: number }): Expectation {
     // A request would wait for reserved quota.
     assume(this.#open.length === 0);
-    const results = repeat(step.cost, 1).map((cost) => this.#request({ ...step, kind: "limit", cost }));
-    const served = results.filter(({ success }) => success).length;
-    const left = this.#measureLeft();
-    this.#leftBefore = left === undefined ? undefined : left + served;
-    return { served };
+    const request = (): Expectation => this.#request({ ...step, kind: "limit", cost: 1 });
+    const first = request();
+    const before = this.#before;
+    const results = [first, ...Array.from({ length: step.cost - 1 }, request)];
+    this.#before = before;
+    return { served: results.filter(({ success }) => success).length };
   }
 
   #reserve(step: Extract<Step, { kind: "reserve" }>): Expectation {

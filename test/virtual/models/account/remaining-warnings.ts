@@ -29,6 +29,8 @@ export interface Change {
   /** What is left under that plan, before and after the call. */
   readonly before: number | undefined;
   readonly after: number | undefined;
+  /** The whole quota before the call, with purchases. */
+  readonly quota: number | undefined;
   /** A purchase or a reset `rearms` the levels. An override does so `if-raised`. */
   readonly effect: "rearms" | "if-raised" | "lowers" | "none";
   /** An isolate may reject a request from memory. */
@@ -109,7 +111,7 @@ export function predictRemainingWarnings(
   warnings: RemainingWarnings,
   change: Change,
 ): Record<string, unknown> {
-  const { now, limit, after, effect, reachesOwner, isBurst } = change;
+  const { now, limit, after, quota, effect, reachesOwner, isBurst } = change;
   if (warnings.period !== "used") {
     beginPeriod(warnings, change);
   }
@@ -119,7 +121,9 @@ export function predictRemainingWarnings(
   }
 
   const expected: Record<string, unknown> = {};
-  update(warnings, (state, level) => {
+  const mayBeLowerPlan = (limit ?? 0) < warnings.mayBeHighest;
+  let hasUnsentLevel = false;
+  const predict = (state: State, level: number): State => {
     if (state.is === "sent" || (after !== undefined && after > level)) {
       expected[`left${level}`] = [];
       return state;
@@ -127,11 +131,23 @@ export function predictRemainingWarnings(
     if (after === undefined || !reachesOwner) {
       return OPEN;
     }
+    // A level above the whole quota of a lower plan waits for the highest one.
+    if (mayBeLowerPlan && (quota ?? 0) <= level) {
+      const isLowerPlan = limit !== undefined && quota !== undefined && limit < warnings.highest;
+      Object.assign(expected, isLowerPlan && { [`left${level}`]: [] });
+      return isLowerPlan && state.is === "armed" ? { is: "armed", from: warnings.mayBeHighest } : OPEN;
+    }
     if (state.is === "armed" && (limit ?? 0) >= state.from) {
       expected[`left${level}`] = [isBurst || after];
-      return { is: "sent", at: now };
+      // While a higher level waits for the highest plan, that plan sends this one too.
+      return mayBeLowerPlan && hasUnsentLevel ? OPEN : { is: "sent", at: now };
     }
-    return (limit ?? 0) >= warnings.mayBeHighest ? { is: "sent", at: 0 } : OPEN;
+    return mayBeLowerPlan ? OPEN : { is: "sent", at: 0 };
+  };
+  update(warnings, (state, level) => {
+    const next = predict(state, level);
+    hasUnsentLevel ||= next.is !== "sent";
+    return next;
   });
   return expected;
 }
