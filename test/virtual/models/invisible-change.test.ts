@@ -5,7 +5,7 @@
 import { describe, it } from "vitest";
 import { seededRandom } from "../../../simulation/tools/random.ts";
 import { cases } from "../../length.ts";
-import { type Comparison, check } from "./account/check.ts";
+import { type Comparison, check, describeDifference } from "./account/check.ts";
 import {
   CALENDAR_SHAPES,
   drawProgram,
@@ -19,19 +19,25 @@ import { listSeeds, pick } from "./plain-object/draw.ts";
 
 const SHAPES = [...CALENDAR_SHAPES, ...CALENDAR_SHAPES, { window: "forever" } as const, ...PLAN_SHAPES];
 
+/** An isolate that rejects a request from memory does not know the usage. */
+const isRejectedFromMemory = (step: Step | undefined, { success, used }: Observation): boolean =>
+  step?.kind === "limit" && success === false && used === undefined;
+
 function isComparable(
   field: string,
-  step: Step | undefined,
-  wanted: Observation,
-  seen: Observation,
+  { steps }: Program,
+  index: number,
+  results: readonly Observation[],
 ): boolean {
   // A ban does not wait for the account to move, so its result may not show the quota yet.
-  if (step?.kind === "block") {
-    return ["success", "keptLongerBan", "isFallback", "warnings"].includes(field);
+  if (steps[index]?.kind === "block") {
+    return ["success", "keptLongerBan", "isFallback", "warnings"].includes(field) || field.startsWith("left");
   }
-  // An isolate that rejects a request from memory may not know the usage.
-  const isRejection = step?.kind === "limit" && wanted.success === false;
-  return !(isRejection && field === "used" && (wanted.used === undefined || seen.used === undefined));
+  // The first period of a billing day starts later if isolates have asked this owner before, and the headers state its length.
+  if (field === "headers") {
+    return !steps.some((step) => "anchor" in step);
+  }
+  return field !== "used" || !results.some((result) => isRejectedFromMemory(steps[index], result));
 }
 
 /** Both changes of a seed have the same control. */
@@ -55,11 +61,23 @@ async function compareWithControl(program: Program): Promise<Comparison> {
     // A field that only the changed run has is a difference too.
     const seen = actual[index] as Observation;
     const fields = Object.keys({ ...seen, ...wanted }).filter((field) =>
-      isComparable(field, program.steps[index], wanted, seen),
+      isComparable(field, program, index, [wanted, seen]),
     );
     return Object.fromEntries(fields.map((field) => [field, wanted[field]]));
   });
-  return { program, actual, expected };
+  const comparison = { program, actual, expected };
+
+  // If only one run has asked the owner about a rejected request, only that owner knows the request's plan and anchor.
+  const unequal = steps.findIndex(
+    (step, index) =>
+      isRejectedFromMemory(step, actual[index] as Observation) !==
+      isRejectedFromMemory(step, control[index] as Observation),
+  );
+  const isEqualSoFar =
+    describeDifference({ ...comparison, expected: expected.slice(0, unequal + 1) }) === undefined;
+  return unequal >= 0 && isEqualSoFar && describeDifference(comparison) !== undefined
+    ? compareWithControl({ ...program, steps: program.steps.toSpliced(unequal, 1) })
+    : comparison;
 }
 
 function checkChange(seed: number, change: (version: Version) => Version): Promise<void> {

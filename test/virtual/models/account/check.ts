@@ -14,7 +14,7 @@ export interface Comparison {
 /** Shrinking takes about a hundred runs, so only the first failures of a test file get it. */
 let shrinksLeft = Number(process.env.SHRINK ?? 2);
 
-function describeDifference({ program, actual, expected }: Comparison): string | undefined {
+export function describeDifference({ program, actual, expected }: Comparison): string | undefined {
   for (const [index, wanted] of expected.entries()) {
     const seen = actual[index] as Observation;
     const differences = Object.keys({ error: undefined, ...wanted })
