@@ -228,6 +228,10 @@ export class Model {
 
     const before = { limit: account.planLimit, override: account.override };
     this.#before = this.#measureLeft();
+    // Such a top-up first asks for the end of the period, which is a call under the earlier plan.
+    const peeked = this.#buysCredits(step)
+      ? this.#warnRemaining({ ...step, kind: "peek", cost: 1 }, {}, before.limit)
+      : undefined;
     const expectation = this.#call(step);
     if (account.planLimit !== undefined) {
       this.#period.quota = this.#getQuota();
@@ -243,11 +247,12 @@ export class Model {
 
     const hasNewLimit = before.limit !== account.planLimit || before.override !== account.override;
     const limit = step.kind === "override" ? before.limit : account.planLimit;
-    return {
-      ...expectation,
-      ...this.#warn(step, expectation, hasNewLimit),
-      ...this.#warnRemaining(step, expectation, limit),
-    };
+    const warnings = this.#warn(step, expectation, hasNewLimit);
+    const left = Object.entries(this.#warnRemaining(step, expectation, limit)).flatMap(([name, sent]) => {
+      const earlier = peeked === undefined ? [] : (peeked[name] as unknown[] | undefined);
+      return earlier === undefined ? [] : [[name, earlier.concat(sent)]];
+    });
+    return { ...expectation, ...warnings, ...Object.fromEntries(left) };
   }
 
   /** Returns the quota and the credits that are left or reserved, unless that is unspecified. */
@@ -437,6 +442,11 @@ export class Model {
 
   get #hasPlanWindows(): boolean {
     return this.#account.version.shape.plans !== undefined;
+  }
+
+  /** A plan without quota gets credits for the period instead of a top-up. */
+  #buysCredits(step: Step): boolean {
+    return step.kind === "topUp" && this.#readLimit(step) === 0;
   }
 
   #readLimit(terms: Terms): number | undefined {
@@ -1142,7 +1152,11 @@ export class Model {
     }
 
     this.#keepPlan(step);
-    if (step.kind === "buy") {
+    if (this.#buysCredits(step)) {
+      assume(isCalendar(account.version.shape) && this.#isSure && !this.#period.isCut);
+      assume(this.#open.every(({ period }) => period === this.#period));
+      this.#buy(step.amount, this.#period.end);
+    } else if (step.kind === "buy") {
       assume(this.#open.every(({ period }) => period === this.#period));
       this.#buy(step.amount, step.expiresAt);
     } else if (step.kind === "topUp") {

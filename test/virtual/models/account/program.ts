@@ -233,12 +233,8 @@ class Customer {
       }
       case "charge":
         return { kind, amount: cost, ...keyed };
-      case "topUp": {
-        // With a stated limit of 0, a top-up would be a purchase of credits, which "buy" covers.
-        const { plan, ...withoutPlan } = keyed;
-        const fields = plan === "prepaid" ? withoutPlan : keyed;
-        return { kind, amount: pick(random, [20, 50, 200]), ...fields };
-      }
+      case "topUp":
+        return { kind, amount: pick(random, [20, 50, 200]), ...keyed };
       case "buy": {
         const amount = pick(random, [40, 100, 100, 300, 300, -50]);
         const expiresAt = at + pick(random, [1, 10, 50]) * DAY + 30 * SECOND;
