@@ -150,10 +150,14 @@ export class OwnerCommands {
     }
     if (action.kind === "acquire") {
       const execute = (poll: ActionByKind<"acquire">, now: EpochMs): Execution => {
-        const run = (next: CommandAction): Execution => this.#execute({ ...command, action: next }, now);
+        // The limit that a repeat states may be outdated.
+        const repeat = (next: CommandAction): Execution =>
+          this.#execute({ ...command, keepsLimit: true, action: next }, now);
         const stored =
           poll.id && (charged ?? findCharge(this.#ctx.storage.kv, getAccountName(command), poll.id, now));
-        return typeof stored === "string" ? repeatReservation(stored, poll.ticket, run) : run(poll);
+        return typeof stored === "string"
+          ? repeatReservation(stored, poll.ticket, repeat)
+          : this.#execute({ ...command, action: poll }, now);
       };
       return this.slots.acquire(action, execute, recall);
     }
