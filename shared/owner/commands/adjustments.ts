@@ -207,8 +207,10 @@ export function applyRefund(
   now: EpochMs,
   { chargedAt, refundable }: Pick<Adjustment, "chargedAt" | "refundable"> = {},
 ): void {
-  const { policy } = account;
-  const at = alignChargeTime(account, earlier(chargedAt ?? now, now), now);
+  const { policy, carried } = account;
+  const stated = alignChargeTime(account, earlier(chargedAt ?? now, now), now);
+  // Usage that has moved here from another window is dated to its arrival.
+  const at = carried && stated >= carried.until - policy.grid.lengthMs ? later(stated, carried.at) : stated;
   const { hasFixedWindows, refillsEvenly } = ALGORITHMS[policy.algorithm];
   const isCurrent = getPeriodEnd(policy, at) > now;
   if (isCurrent || !hasFixedWindows) {

@@ -290,6 +290,19 @@ describe("after an edit of time_zone", () => {
     expect(await code("peek", "api", "ann")).toMatchObject({ used: 110 });
   });
 
+  it("a refund reaches a charge from before the start of the new zone's month", async () => {
+    const { site, code, change } = await start(monthly);
+    await site.advanceTo("2027-02-01T01:00Z");
+    await code("limit", "api", "ann", { cost: 800 });
+    const chargedAt = site.now;
+    await site.advance(DAY);
+    await change({ time_zone: "America/Chicago" });
+
+    const refund = (time: number | string) => code("refund", "api", "ann", { cost: 700, chargedAt: time });
+    expect(await refund("2027-01-20")).toMatchObject({ used: 800 });
+    expect(await refund(chargedAt)).toMatchObject({ used: 100 });
+  });
+
   it("refunded usage does not return when the new zone's month begins", async () => {
     const { site, code, change } = await start(monthly);
     await code("limit", "api", "ann", { cost: 800 });

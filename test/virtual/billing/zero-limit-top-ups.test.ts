@@ -54,3 +54,13 @@ it("does not lift an operator's limit of 0", async () => {
   await limiter.topUp("api", "ann", 50);
   expect(await limiter.limit("api", "ann")).toMatchObject({ success: false });
 });
+
+it("ends with the period, although a ban lasts longer", async () => {
+  const { site, limiter } = await start({ limit: 0, window: "month" });
+  await limiter.charge("api", "ann", 1);
+  await limiter.block("api", "ann", "forever");
+  await limiter.topUp("api", "ann", 50);
+  await site.advanceTo("2027-02-01");
+  await limiter.unban("api", "ann");
+  expect(await limiter.limit("api", "ann")).toMatchObject({ success: false });
+});
