@@ -16,13 +16,19 @@ interface Grant {
   readonly limit: number;
 }
 
-/** Returns the usage that exceeds the limit of its plan and window. */
-const sumExcess = (grants: readonly Grant[]): number =>
-  Array.from(Map.groupBy(grants, ({ name }) => name).values()).reduce(
-    (sum, group) =>
-      sum + Math.max(0, group.reduce((used, { cost }) => used + cost, 0) - (group[0] as Grant).limit),
-    0,
-  );
+/**
+ * Returns the usage that exceeds the limit of its plan and window. Quota that another plan has left may pay for a reservation.
+ * @param reserved the cost of all reservations
+ */
+function sumExcess(grants: readonly Grant[], reserved: number): number {
+  let [excess, unused] = [0, 0];
+  for (const group of Map.groupBy(grants, ({ name }) => name).values()) {
+    const left = group.reduce((rest, { cost }) => rest - cost, (group[0] as Grant).limit);
+    excess += Math.max(0, -left);
+    unused += Math.max(0, left);
+  }
+  return excess - Math.min(reserved, unused);
+}
 
 /** Adds `unpaid`, the usage that nothing has paid for, and `isWronglyRejected` to the observation of each request. */
 export function judgeAllowance(
@@ -33,7 +39,7 @@ export function judgeAllowance(
   const grants: Grant[] = [];
   const reservations = new Map<unknown, Grant>();
   const receipts = new Map<number, unknown>();
-  let added = 0;
+  let [added, reserved] = [0, 0];
 
   function judgeRequest(step: Step & Terms & { cost: number }, seen: Observation): Observation {
     const limit = readLimit(step, shape) as number;
@@ -48,12 +54,13 @@ export function judgeAllowance(
     grants.push(grant);
     if (seen.receipt !== undefined) {
       reservations.set(seen.receipt, grant);
+      reserved += cost;
     }
 
     const used = grants.reduce((sum, other) => (other.until >= start ? sum + other.cost : sum), 0);
     const rejected = step.kind === "burst" ? 1 : step.cost;
     return {
-      unpaid: Math.max(0, sumExcess(grants) - added),
+      unpaid: Math.max(0, sumExcess(grants, reserved) - added),
       isWronglyRejected: cost < step.cost && used + rejected <= limit,
     };
   }
@@ -82,6 +89,9 @@ export function judgeAllowance(
       case "buy":
       case "topUp":
         added += Math.max(0, step.amount);
+        if (readLimit(step, shape) !== undefined) {
+          judgeRequest({ ...step, cost: 0 }, seen);
+        }
         return seen;
       case "refund":
         added += step.cost;

@@ -105,6 +105,8 @@ export interface Account {
   refundsUntil: number;
   /** Until this time, a warning from another window may prevent one. */
   warnedElsewhereUntil: number;
+  /** The ends of the windows that the customer has left. Each may rearm `warn_remaining`. */
+  leftEnds: number[];
   remainingWarnings: RemainingWarnings;
   /** Under a sliding window, the time at which each unit of the counter expires. */
   expiries: number[];
@@ -176,6 +178,7 @@ export const createAccount = (version: Version, now: number): Account => ({
   logSince: 0,
   refundsUntil: Number.POSITIVE_INFINITY,
   warnedElsewhereUntil: 0,
+  leftEnds: [],
   remainingWarnings: createRemainingWarnings(),
   expiries: [],
   debt: 0,
@@ -245,13 +248,20 @@ export class Model {
       ),
     );
 
+    // So would the quota of an unknown plan, once an override has ended.
+    const overrideEnd = account.planLimit === undefined ? account.override?.until : undefined;
+    assume(
+      this.#open.every(({ credits, until }) => credits.length === 0 || until < (overrideEnd ?? Infinity)),
+    );
+
     const hasNewLimit = before.limit !== account.planLimit || before.override !== account.override;
-    const limit = step.kind === "override" ? before.limit : account.planLimit;
     const warnings = this.#warn(step, expectation, hasNewLimit);
-    const left = Object.entries(this.#warnRemaining(step, expectation, limit)).flatMap(([name, sent]) => {
-      const earlier = peeked === undefined ? [] : (peeked[name] as unknown[] | undefined);
-      return earlier === undefined ? [] : [[name, earlier.concat(sent)]];
-    });
+    const left = Object.entries(this.#warnRemaining(step, expectation, account.planLimit)).flatMap(
+      ([name, sent]) => {
+        const earlier = peeked === undefined ? [] : (peeked[name] as unknown[] | undefined);
+        return earlier === undefined ? [] : [[name, earlier.concat(sent)]];
+      },
+    );
     return { ...expectation, ...warnings, ...Object.fromEntries(left) };
   }
 
@@ -466,6 +476,18 @@ export class Model {
     log.splice(Math.max(0, count - cost), Math.min(count, cost));
   }
 
+  /** A charge of an earlier day leaves today's usage alone. */
+  #unlogCharge(cost: number, at: number): void {
+    const { version, log, now, logSince } = this.#account;
+    const { start, end } = this.#getWindow(version, at, "day");
+    if (!this.#hasPlanWindows || end > now) {
+      this.#unlog(cost);
+      return;
+    }
+    assume(at > logSince && cost <= log.filter((time) => start <= time && time < end).length);
+    this.#unlog(cost, end);
+  }
+
   /** The usage that no plan has paid for takes no other window's quota. */
   #leaveWindow(): void {
     const { count, own, spentTopUp, overage, end } = this.#period;
@@ -512,6 +534,7 @@ export class Model {
     }
     if (!isUnused || account.remainingWarnings.period !== "new") {
       openWarningsBefore(account.remainingWarnings, start);
+      account.leftEnds.push(this.#period.end, end);
     }
   }
 
@@ -653,6 +676,10 @@ export class Model {
     account.now = now;
     while (this.#period.end <= now) {
       this.#startPeriod();
+    }
+    if (account.leftEnds.some((end) => end <= now)) {
+      openWarningsBefore(account.remainingWarnings, now);
+      account.leftEnds = account.leftEnds.filter((end) => end > now);
     }
     const starts = listWindows(account.version.shape).map(
       (window) => this.#getWindow(account.version, now, window).start,
@@ -909,6 +936,8 @@ export class Model {
     const window =
       this.#readLimit(step) === undefined ? account.requestWindow : readWindow(step, account.version.shape);
     const view = this.#viewIn(window);
+    // Under a limit of 0, an isolate asks the owner only if it knows of credits, and the top-up is none yet.
+    assume(view === this || planLimit > 0 || this.#period.topUp === 0 || step.kind !== "limit");
     if (step.kind === "peek") {
       const success = this.#isSure && { success: view.#getRemaining(planLimit) > 0 };
       return { ...view.#describe(planLimit), ...success, ...(this.#isBanned && { success: false }) };
@@ -961,7 +990,11 @@ export class Model {
   #endReservation(reservation: Reservation, cost: number): void {
     const { credits } = reservation;
     const period = this.#hasCredits ? reservation.period : this.#period;
-    const price = Math.max(0, cost - (reservation.cost - credits.length));
+    // Quota that has become free, as after an override, pays in place of the credits.
+    const { planLimit, override } = this.#account;
+    const isKnown = period === this.#period && (planLimit ?? override) !== undefined && override?.limit !== 0;
+    const free = credits.length > 0 && isKnown ? this.#getFreeQuota() : 0;
+    const price = Math.max(0, cost - (reservation.cost - credits.length) - free);
     Object.assign(reservation, { isExpired: true, period });
     this.#count(period, cost - price, credits.slice(0, price));
     this.#deposit(credits.slice(price));
@@ -1006,7 +1039,7 @@ export class Model {
   }
 
   /** Cancels the period's overage, and then returns its credits, its top-ups and its quota. Returns what has been undone. */
-  #lower(period: Period, cost: number, cancelsOverage = false): number {
+  #lower(period: Period, cost: number, cancelsOverage = false, chargedAt = this.#account.now): number {
     const { invoice, log, now } = this.#account;
     const { count, own } = period;
     const isRefundable = now < period.end + 90 * DAY;
@@ -1029,7 +1062,7 @@ export class Model {
       return counted + cleared + returned.length;
     }
     assume(!this.#hasPlanWindows || cost - uncounted - unlogged <= count || log.length === count);
-    this.#unlog(count - period.count);
+    this.#unlogCharge(count - period.count, chargedAt);
 
     const toTopUp = Math.min(period.spentTopUp, Math.max(0, own - period.own - counted));
     period.spentTopUp -= toTopUp;
@@ -1097,7 +1130,7 @@ export class Model {
     if (period === current) {
       const cancelled = Math.min(cost, account.debt);
       account.debt -= cancelled;
-      const undone = cancelled + this.#lower(current, cost - cancelled, true);
+      const undone = cancelled + this.#lower(current, cost - cancelled, true, at);
       for (const reservation of account.reservations) {
         if (reservation.isExpired && reservation.period === current && current.count === 0) {
           reservation.isRefunded = true;
@@ -1115,12 +1148,10 @@ export class Model {
 
   /** The charge may still count in a longer window. */
   #refundEarlierWindow(period: Period | undefined, cost: number, at: number): number {
-    const { version, log, now, logSince } = this.#account;
+    const { version, now } = this.#account;
     const undone = period === undefined ? 0 : this.#lower(period, cost, true);
     if (listWindows(version.shape).some((window) => this.#getWindow(version, at, window).end > now)) {
-      const { start, end } = this.#getWindow(version, at, "day");
-      assume(at > logSince && cost - undone <= log.filter((time) => start <= time && time < end).length);
-      this.#unlog(cost - undone, end);
+      this.#unlogCharge(cost - undone, at);
     }
     return undone;
   }
