@@ -3,8 +3,11 @@ import { describe, expect, it } from "vitest";
 import { type Deployment, type Isolate, MINUTE, SECOND } from "../support/deployment.ts";
 import { CLIENT_IP, callApi, countReported, deployRule, getStatuses } from "../support/single-rule.ts";
 
-/** The local allowance covers every request of these tests. */
-const HIGH_THRESHOLD = { limit: 1_000, threshold: 100 };
+/**
+ * The local allowance covers every request of these tests. Under a window of a day or more, every hub would also store the rule
+ * once, which says nothing about the rows of metrics.
+ */
+const HIGH_THRESHOLD = { limit: 1_000, threshold: 100, window: "12h" };
 
 /** Returns an isolate whose first connection has closed. */
 async function startQuietIsolate(rule: object) {

@@ -31,7 +31,8 @@ export const policy = fc.record(
     limit: positive,
     grid: fc.record({ lengthMs: positive.map(durationMs), offsetMs: fc.nat().map(durationMs) }),
     calendar: fc.record({
-      unit: fc.constantFrom(...CALENDAR_UNITS),
+      // Version 0.11.0 refuses "forever", which `plan-windows-releases.test.ts` shows.
+      unit: fc.constantFrom(...CALENDAR_UNITS.filter((unit) => unit !== "forever")),
       timeZone: fc.constantFrom("UTC", "Europe/Berlin"),
     }),
     threshold: positive,
