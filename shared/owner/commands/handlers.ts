@@ -23,7 +23,13 @@ import { applyBan, applyOverride, forgetClient, liftBans, resetAccount } from ".
 import { applyTransferStep } from "../credits/transfer.ts";
 import { deleteNote } from "../entries/notes.ts";
 import { isBlank } from "../leases/first-write.ts";
-import { acquireSlot, type QueueOutcome, refundLostSlot, renewSlot, settleSlot } from "../queue/queue-commands.ts";
+import {
+  acquireSlot,
+  type QueueOutcome,
+  refundLostSlot,
+  renewSlot,
+  settleSlot,
+} from "../queue/queue-commands.ts";
 import { noteAnchor } from "../quota/anchor.ts";
 import { adoptRuleChange } from "../quota/change.ts";
 import { expireOverdue } from "../quota/charges.ts";
@@ -156,7 +162,8 @@ export function handleUnblock(account: Account, command: Command, _: unknown, no
 }
 
 export function handleForget(account: Account, command: Command, _: unknown, now: EpochMs): CommandOutcome {
-  beginChange(account, keepPlan(account, command), now);
+  // The address may be from before an edit, so the command's rule may have another algorithm.
+  beginChange(account, keepLimitAndAnchor(command), now);
   forgetClient(account, now);
   return commitReset(account, command, true, now, true);
 }

@@ -16,6 +16,7 @@ import { type EpochMs, later } from "../../time.ts";
 import { type Account, getParcel } from "../account.ts";
 import { clearOverage } from "../billing/overage.ts";
 import { getDebt } from "../credits/credits.ts";
+import { findChargeEntry } from "../queue/expired-slots.ts";
 import { getAlgorithm } from "../quota/algorithms.ts";
 import { noteAnchor } from "../quota/anchor.ts";
 import { advanceAccount, chargeAccount } from "../quota/charges.ts";
@@ -234,7 +235,7 @@ function shiftUsage(account: Account, arriving: Account, sourceEnd: EpochMs, now
 
   const { queue } = account.leases;
   const isCounted = (at: EpochMs): boolean =>
-    at >= account.forgivenUntil && getPeriodEnd(arriving.policy, at) === sourceEnd;
+    findChargeEntry(arriving, at) >= 0 && getPeriodEnd(arriving.policy, at) === sourceEnd;
   queue.expired = queue.expired.map((slot) => (isCounted(slot.at) ? { ...slot, at: now } : slot));
 
   account.slots = arriving.slots.filter(

@@ -56,12 +56,17 @@ export function takeExpiredSlot({ leases: { queue } }: Account, ticket: string):
   return slot;
 }
 
+/** Returns the index of the log entry that contains the time `chargedAt`, or -1. */
+export const findChargeEntry = ({ slots }: Account, chargedAt: EpochMs): number =>
+  slots.findIndex(({ at, spanMs = 0 }) => at >= chargedAt && at - spanMs <= chargedAt);
+
 /**
  * Subtracts `cost` from the log entry that contains the time `chargedAt`. Does nothing if that entry has
  * expired, so that a charge from an earlier window never frees quota in the current one.
  */
-export function reduceCharge({ slots, policy }: Account, chargedAt: EpochMs, cost: number): void {
-  const index = slots.findIndex(({ at, spanMs = 0 }) => at >= chargedAt && at - spanMs <= chargedAt);
+export function reduceCharge(account: Account, chargedAt: EpochMs, cost: number): void {
+  const { slots, policy } = account;
+  const index = findChargeEntry(account, chargedAt);
   const entry = slots[index];
   if (entry === undefined) {
     return;

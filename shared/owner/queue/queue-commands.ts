@@ -41,7 +41,7 @@ import {
   SLOT_RETRY_DELAY,
 } from "../quota/quota.ts";
 import { noteAllowedCost } from "../quota/warning.ts";
-import { reduceCharge, takeExpiredSlot } from "./expired-slots.ts";
+import { findChargeEntry, reduceCharge, takeExpiredSlot } from "./expired-slots.ts";
 import { getChargeTime, QUEUE_SLOTS_MAX, type QueueSlot } from "./slot-queue.ts";
 
 export interface QueueOutcome {
@@ -315,10 +315,12 @@ function settleLate(account: Account, ticket: string, cost: number, now: EpochMs
     chargeAccount(account, { at: now, cost: cost - slot.cost }, now, true);
   } else {
     const refund = { at: slot.at, cost: slot.cost - cost };
-    // A reset has returned the period's own quota already, but no credits.
-    const period =
-      slot.at < account.forgivenUntil && account.credits?.periods.find((one) => contains(one, slot.at));
-    if (period) {
+    // A reset or a refund may have returned the period's own quota already, but no credits.
+    const period = account.credits?.periods.find((one) => contains(one, slot.at));
+    if (
+      period &&
+      (slot.at < account.forgivenUntil || (period.end > now && findChargeEntry(account, slot.at) < 0))
+    ) {
       refund.cost = Math.min(refund.cost, sumLots(period.paid));
     }
     const logged = refund.cost - getDroppedCredits(account, refund);

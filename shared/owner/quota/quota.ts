@@ -1,6 +1,7 @@
 /** A client's quota: the limit in force, how much of it is used, and when a given cost fits. */
 
 import { ALGORITHMS } from "../../algorithms/table.ts";
+import { getCalendarAlignment } from "../../calendar.ts";
 import { isForever } from "../../forever.ts";
 import { BLOCK_TTL } from "../../isolate/bans/blocks.ts";
 import type { LimitValue } from "../../protocol/limit.ts";
@@ -232,7 +233,8 @@ export function findEarliestFit(
     fitsAt = findFitUnder(getQuota(projected), end);
   }
   if (exceedsCapacity && projected === account) {
-    fitsAt = later(fitsAt, after(now, policy.grid.lengthMs));
+    const { lengthMs } = policy.calendar ? getCalendarAlignment(policy.calendar, now) : policy.grid;
+    fitsAt = later(fitsAt, after(now, lengthMs));
   }
   // Concurrency slots are usually released long before they expire.
   else if (!exceedsCapacity && policy.atOnce === true) {

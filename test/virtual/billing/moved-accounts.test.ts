@@ -314,6 +314,45 @@ describe("after an edit of time_zone", () => {
   });
 });
 
+it.each([
+  ["with credits", {}, 5],
+  ["after an edit of time_zone", { time_zone: "America/Chicago" }, 0],
+])("a late settlement frees no quota that a refund has freed, %s", async (_, edit, credits) => {
+  const { site, code, change } = await start(monthly);
+  if (credits > 0) {
+    await code("topUp", "api", "ann", credits, { carryOver: true });
+  }
+  const { receipt } = await code("reserve", "api", "ann", { cost: 800, hold: "30s" });
+  await site.advance(MINUTE);
+  await code("refund", "api", "ann", { cost: 800 });
+  await code("limit", "api", "ann", { cost: 900 });
+  await change(edit);
+  await code("limit", "api", "ann");
+
+  await code("settle", receipt, 0);
+  expect(await code("peek", "api", "ann")).toMatchObject({ remaining: 99 + credits });
+});
+
+it("a customer without quota is told the length of the current month, as after a move", async () => {
+  const { site, code } = await start({ ...monthly, limits: { prepaid: 0 } });
+  await code("topUp", "api", "ann", -50, { carryOver: true, plan: "prepaid" });
+  await site.advanceTo("2027-02-10");
+  const { retryAfter } = await code("unban", "api", "ann");
+  expect(Math.round((retryAfter * SECOND) / DAY)).toBe(28);
+});
+
+it("an erasure leaves each address its own algorithm, in case the edit is undone", async () => {
+  const { code, change } = await start(monthly);
+  await code("limit", "api", "ann");
+  await change({ window: "7d", algorithm: "token-bucket" });
+  await code("limit", "api", "ann");
+  await code("forget", "api", "ann");
+  await code("limit", "api", "ann", { cost: 20 });
+  await code("block", "api", "ann", 30);
+  await change({});
+  expect(await code("charge", "api", "ann", 1)).toMatchObject({ used: 1 });
+});
+
 it("a move sends no warning that the purchase which causes it makes obsolete", async () => {
   const { site, code, change, warnings } = await start({ ...monthly, warn_at: 0.8 });
   await code("reserve", "api", "ann", { cost: 850, hold: "30s" });
