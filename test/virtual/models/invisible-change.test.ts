@@ -67,14 +67,16 @@ async function compareWithControl(program: Program): Promise<Comparison> {
   });
   const comparison = { program, actual, expected };
 
-  // If only one run has asked the owner about a rejected request, only that owner knows the request's plan and anchor.
+  // If only one run has asked the owner about a rejected request, only that owner knows the request's plan and anchor,
+  // and has sent the warnings that were due.
   const unequal = steps.findIndex(
     (step, index) =>
       isRejectedFromMemory(step, actual[index] as Observation) !==
       isRejectedFromMemory(step, control[index] as Observation),
   );
   const isEqualSoFar =
-    describeDifference({ ...comparison, expected: expected.slice(0, unequal + 1) }) === undefined;
+    actual[unequal]?.success === control[unequal]?.success &&
+    describeDifference({ ...comparison, expected: expected.slice(0, unequal) }) === undefined;
   return unequal >= 0 && isEqualSoFar && describeDifference(comparison) !== undefined
     ? compareWithControl({ ...program, steps: program.steps.toSpliced(unequal, 1) })
     : comparison;

@@ -294,7 +294,8 @@ export class Model {
     if (step.kind === "forget") {
       return {};
     }
-    if (this.#period.isCut || isSliding(version)) {
+    const hasUnknownPeriods = this.#period.isCut || isSliding(version);
+    if (hasUnknownPeriods) {
       openWarningsBefore(
         remainingWarnings,
         isSliding(version) ? now - LENGTHS_MS[version.shape.window] : now,
@@ -302,7 +303,7 @@ export class Model {
     }
 
     const statesPlan = step.kind !== "peek" && step.kind !== "refund" && !duplicate;
-    return predictRemainingWarnings(remainingWarnings, {
+    const expected = predictRemainingWarnings(remainingWarnings, {
       now,
       limit,
       stated: statesPlan ? this.#readLimit(step as Terms) : undefined,
@@ -312,7 +313,12 @@ export class Model {
       effect: (!duplicate && effects[step.kind]) || "none",
       reachesOwner: step.kind === "peek" || (success !== false && served !== 0),
       isBurst: step.kind === "burst",
+      hasPlanWindows: this.#hasPlanWindows,
     });
+    if (hasUnknownPeriods) {
+      remainingWarnings.highest = Math.min(remainingWarnings.highest, limit ?? 0);
+    }
+    return expected;
   }
 
   /** A higher plan, or quota that a reservation has left, pays for overage. */
@@ -679,6 +685,7 @@ export class Model {
     }
     if (account.leftEnds.some((end) => end <= now)) {
       openWarningsBefore(account.remainingWarnings, now);
+      account.remainingWarnings.highest = 0;
       account.leftEnds = account.leftEnds.filter((end) => end > now);
     }
     const starts = listWindows(account.version.shape).map(
@@ -761,6 +768,11 @@ export class Model {
           end: hasRest ? end + 2 * length : end,
         });
         Object.assign(period, { end, isCut: true });
+      }
+      // Under another time zone, a billing day keeps its local time until the period ends.
+      if (this.#hasAnchor && version.shape.time_zone !== deployed.shape.time_zone) {
+        account.unsure.push({ start: period.end - 15 * HOUR, end: period.end + 15 * HOUR });
+        period.isCut = true;
       }
       if (version.shape.plans === undefined) {
         account.logSince = now;
@@ -1167,7 +1179,9 @@ export class Model {
     if (usedAt !== undefined) {
       assume(account.now < usedAt + 34 * DAY);
       const { remaining: _, ...fields } = this.#describe();
-      return { ...fields, duplicate: true };
+      // After a lost reply, a refund describes the plan that it names.
+      const mayNameWindow = step.kind === "refund" && step.fault === "lost-reply" && this.#hasPlanWindows;
+      return { ...(!mayNameWindow && fields), duplicate: true };
     }
     if (key !== undefined) {
       account.keys[key] = account.now;

@@ -36,6 +36,8 @@ export interface Change {
   /** An isolate may reject a request from memory. */
   readonly reachesOwner: boolean;
   readonly isBurst: boolean;
+  /** A new period of one plan is then none for the lower ones. */
+  readonly hasPlanWindows: boolean;
 }
 
 const OPEN = { is: "open" } as const;
@@ -59,7 +61,7 @@ export function openWarningsBefore(warnings: RemainingWarnings, since: number): 
 
 function beginPeriod(
   warnings: RemainingWarnings,
-  { limit, stated, before, effect, reachesOwner }: Change,
+  { limit, stated, before, effect, reachesOwner, hasPlanWindows }: Change,
 ): void {
   if (limit === undefined || before === undefined || !reachesOwner) {
     update(warnings, () => OPEN);
@@ -71,7 +73,7 @@ function beginPeriod(
   const isFirstCall = warnings.period === "new";
   update(warnings, (state, level) => {
     if (before > level) {
-      return { is: "armed", from: isFirstCall ? 0 : limit };
+      return { is: "armed", from: isFirstCall && !hasPlanWindows ? 0 : limit };
     }
     return isFirstCall && state.is === "sent" ? state : OPEN;
   });
