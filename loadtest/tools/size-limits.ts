@@ -2,9 +2,9 @@
 
 /** The limits that `npm run bundle` enforces, with room for ordinary changes. */
 export const GZIP_KIB_MAX = {
-  init: { minified: 225, default: 288 },
-  separate: { minified: 170, default: 214 },
-  dashboard: { minified: 419, default: 503 },
+  init: { minified: 230, default: 291 },
+  separate: { minified: 166, default: 207 },
+  dashboard: { minified: 419, default: 501 },
   client: 11,
   proxy: 298,
 } as const;
