@@ -323,8 +323,19 @@ function settleLate(account: Account, ticket: string, cost: number, now: EpochMs
     ) {
       refund.cost = Math.min(refund.cost, sumLots(period.paid));
     }
-    const logged = refund.cost - getDroppedCredits(account, refund);
-    refundCredits(account, refund, () => reduceCharge(account, refund.at, logged), now);
+
+    // Credits whose usage has left the counter return only if they have paid for this reservation.
+    const isCounted = period && period.end > now && slot.at >= account.forgivenUntil;
+    const creditsMax = isCounted ? Math.max(slot.prepaid ?? 0, period.counted - period.own) : refund.cost;
+    const returned = Math.min(refund.cost, creditsMax);
+    const logged = refund.cost - getDroppedCredits(account, { ...refund, cost: returned });
+    refundCredits(
+      account,
+      refund,
+      () => reduceCharge(account, refund.at, logged),
+      now,
+      refund.cost - returned,
+    );
   }
 
   // A top-up that has ended gets nothing back, but has not paid for more than the cost either.

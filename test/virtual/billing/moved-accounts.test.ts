@@ -353,6 +353,18 @@ it("an erasure leaves each address its own algorithm, in case the edit is undone
   expect(await code("charge", "api", "ann", 1)).toMatchObject({ used: 1 });
 });
 
+it("a late settlement returns no credits that were spent before an edit restarted the counter", async () => {
+  const { site, code, change } = await start(monthly);
+  await code("topUp", "api", "ann", 500, { carryOver: true });
+  await code("limit", "api", "ann", { cost: 1_500 });
+  await change({ window: "week" });
+  const { receipt } = await code("reserve", "api", "ann", { cost: 300, hold: "30s" });
+  await site.advance(MINUTE);
+
+  await code("settle", receipt, 0);
+  expect(await code("peek", "api", "ann")).toMatchObject({ used: 0, remaining: 1_000 });
+});
+
 it("a move sends no warning that the purchase which causes it makes obsolete", async () => {
   const { site, code, change, warnings } = await start({ ...monthly, warn_at: 0.8 });
   await code("reserve", "api", "ann", { cost: 850, hold: "30s" });

@@ -58,6 +58,8 @@ interface Period extends Span {
   paid: Credits;
   /** When it spent the first of them. */
   paidAt?: number;
+  /** The start of its last window, if that is before its own. */
+  windowStart?: number;
   /** The limit with top-ups, as of the last step in the period. */
   quota: number;
 }
@@ -525,7 +527,13 @@ export class Model {
     }
 
     const count = account.log.filter((at) => at >= start).length;
-    Object.assign(period, { start: Math.max(start, period.start), end, count, own: count });
+    Object.assign(period, {
+      start: Math.max(start, period.start),
+      windowStart: start,
+      end,
+      count,
+      own: count,
+    });
     Object.assign(period, { topUp: 0, spentTopUp: 0, overage: 0, clearedOverage });
     Object.assign(account, { window, switchedAt: now });
   }
@@ -1029,7 +1037,12 @@ export class Model {
       assume(!reservation.isRefunded || period.paid.length === 0);
       assume(period.overage === 0 && (period === this.#period || period.topUp === 0));
       const { prepaid } = account.invoice;
+      // Credits from before a reset or another window stay spent.
+      const returnable =
+        period === this.#period ? Math.max(reservation.prepaid, period.count - period.own) : Infinity;
+      const kept = period.paid.splice(0, Math.max(0, period.paid.length - returnable));
       this.#lower(period, reservation.isRefunded ? 0 : unused);
+      period.paid.unshift(...kept);
       const returned = prepaid - account.invoice.prepaid;
       account.invoice.prepaid += Math.min(reservation.prepaid, cost + returned);
     } else {
@@ -1134,6 +1147,10 @@ export class Model {
     if (this.#hasPlanWindows) {
       assume(now < account.refundsUntil && (account.planLimit ?? account.override) !== undefined);
       if (at < start) {
+        // The time may also be in a longer window, which a later plan has had.
+        const isInWindow = ({ windowStart = Infinity, end }: Period): boolean =>
+          windowStart <= at && at < end;
+        assume(!periods.some((other) => other !== period && isInWindow(other) && hasPayments(other)));
         return this.#refundEarlierWindow(period, cost, at);
       }
       assume(period === current || !periods.some((other) => other.end > start && hasPayments(other)));
