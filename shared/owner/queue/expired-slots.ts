@@ -7,6 +7,7 @@ import { ALGORITHMS } from "../../algorithms/table.ts";
 import { SLOT_HOLD_MAX } from "../../rules/bounds/lease-limits.ts";
 import { after, type DurationMs, durationMs, type EpochMs, later, NEVER } from "../../time.ts";
 import type { Account } from "../account.ts";
+import { getReportWindow } from "../quota/period-quota.ts";
 import type { ExpiredSlot } from "./slot-queue.ts";
 
 /** A late settlement is accepted for this long after the expiry, or for one window if that is longer. */
@@ -24,7 +25,7 @@ const BACKDATING_MAX: DurationMs = SLOT_HOLD_MAX;
 const getDeadline = ({ policy, credits }: Account, expiredAt: EpochMs): EpochMs =>
   after(
     expiredAt,
-    durationMs(Math.max(LATE_SETTLEMENT_MIN, policy.grid.lengthMs) + (credits ? BACKDATING_MAX : 0)),
+    durationMs(Math.max(LATE_SETTLEMENT_MIN, getReportWindow(policy)) + (credits ? BACKDATING_MAX : 0)),
   );
 
 /** Adds newly expired reservations, and forgets those that can no longer be settled. */

@@ -146,6 +146,15 @@ describe.each([
     },
   );
 
+  it("accepts a late settlement for a month, also after a request under the daily plan", async () => {
+    const { site, limiter, limit, peek } = await start(rule);
+    const { receipt } = await limiter.reserve("api", "ann", { ...PRO, cost: 900, hold: "1m" });
+    await site.advance(2 * DAY);
+    await limit(FREE);
+    await limiter.settle(receipt as string, 9);
+    expect(await peek(PRO)).toMatchObject({ used: 10 });
+  });
+
   it("bills overage once", async () => {
     const { site, limiter, peek } = await start({ ...rule, usage: true });
     await limiter.charge("api", "ann", 10, FREE);

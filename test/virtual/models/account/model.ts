@@ -1169,7 +1169,7 @@ export class Model {
     }
     // So can the window that followed the edit, and a sliding window has no periods that could say what a charge was.
     const next = period?.isCut && periods[periods.indexOf(period) + 1];
-    assume(!next || next === current || !hasPayments(next));
+    assume(!next || !hasPayments(next) || (next === current && cost <= (period as Period).paid.length));
     assume(!period?.isSliding || !hasPayments(period));
     assume(at < start || (current.count === 0 && !hasPayments(current)));
     return period === undefined ? 0 : this.#lower(period, cost, true);
