@@ -210,7 +210,9 @@ export function applyRefund(
   const { policy, carried } = account;
   const stated = alignChargeTime(account, earlier(chargedAt ?? now, now), now);
   // Usage that has moved here from another window is dated to its arrival.
-  const at = carried && stated >= carried.until - policy.grid.lengthMs ? later(stated, carried.at) : stated;
+  const isCarried =
+    carried && stated >= carried.until - policy.grid.lengthMs && getPeriodEnd(policy, stated) <= now;
+  const at = isCarried ? later(stated, carried.at) : stated;
   const { hasFixedWindows, refillsEvenly } = ALGORITHMS[policy.algorithm];
   const isCurrent = getPeriodEnd(policy, at) > now;
   if (isCurrent || !hasFixedWindows) {

@@ -365,6 +365,19 @@ it("a late settlement returns no credits that were spent before an edit restarte
   expect(await code("peek", "api", "ann")).toMatchObject({ used: 0, remaining: 1_000 });
 });
 
+it("a refund returns an earlier day's credits after edits to a month and to another zone", async () => {
+  const { site, code, change } = await start({ ...prepaid, window: "day" });
+  await code("topUp", "api", "ann", 500, { carryOver: true });
+  await code("limit", "api", "ann", { cost: 400 });
+  const chargedAt = site.now;
+  await site.advance(DAY);
+  await change({ window: "month" });
+  await code("limit", "api", "ann");
+  await change({ window: "month", time_zone: "America/Chicago" });
+
+  expect(await code("refund", "api", "ann", { cost: 400, chargedAt })).toMatchObject({ credits: 499 });
+});
+
 it("a move sends no warning that the purchase which causes it makes obsolete", async () => {
   const { site, code, change, warnings } = await start({ ...monthly, warn_at: 0.8 });
   await code("reserve", "api", "ann", { cost: 850, hold: "30s" });
