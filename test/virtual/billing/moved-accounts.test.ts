@@ -372,10 +372,10 @@ it("a refund returns an earlier day's credits after edits to a month and to anot
   const chargedAt = site.now;
   await site.advance(DAY);
   await change({ window: "month" });
-  await code("limit", "api", "ann");
+  await code("peek", "api", "ann");
   await change({ window: "month", time_zone: "America/Chicago" });
 
-  expect(await code("refund", "api", "ann", { cost: 400, chargedAt })).toMatchObject({ credits: 499 });
+  expect(await code("refund", "api", "ann", { cost: 400, chargedAt })).toMatchObject({ credits: 500 });
 });
 
 it("a move sends no warning that the purchase which causes it makes obsolete", async () => {
