@@ -51,7 +51,10 @@ it("reserveAll asks all owners at once, and one of several parallel callers gets
   expect(results.filter(({ success }) => success)).toHaveLength(1);
 
   // The second owner has seen a call that the first one rejects, and holds nothing for it.
-  expect(await limiter.reserveAll({ first: "ann", second: "bob" })).toMatchObject({ success: false, rule: "first" });
+  expect(await limiter.reserveAll({ first: "ann", second: "bob" })).toMatchObject({
+    success: false,
+    rule: "first",
+  });
   expect(await limiter.reserve("second", "bob")).toMatchObject({ success: true });
 });
 

@@ -55,7 +55,11 @@ export async function reserveForSocket(
   const { budget } = getConnection(socket);
   shareBudget(background, budget);
   const totalMs = options.holdMs ?? rule.window;
-  const outcome = await reserve(scope, call, { ...options, holdMs: Math.min(totalMs, HOLD_MS), isRenewed: true });
+  const outcome = await reserve(scope, call, {
+    ...options,
+    holdMs: Math.min(totalMs, HOLD_MS),
+    isRenewed: true,
+  });
   const { receipt, account } = outcome;
   if (receipt === undefined || account === undefined) {
     return outcome;
