@@ -44,7 +44,7 @@ const MISTAKES: readonly (readonly [code: string, ...words: string[]])[] = [
   [withFields('match: { path: "login" }'), `'"login"' is not assignable`, "PathPattern"],
   [withFields('match: { method: ["POST"] }'), "Did you mean to write 'methods'?"],
   [withFields('match: { methods: ["post"] }'), "Uppercase"],
-  [withFields('limits: { pro: "1000" }'), `'"1000"' is not assignable to type 'number | "unlimited"'`],
+  [withFields('limits: { pro: "1000" }'), `'"1000"' is not assignable to type 'Plan'`],
   [withFields('limits: { by: "cookie:plan", pro: 9 }'), `'"cookie:plan"' is not assignable`, "PlanSelector"],
   [withFields('cost: { by: "header:x-cost" }'), "Property 'max' is missing"],
   [withFields('count: { status: "401" }'), `'"401"' is not assignable`, "StatusClass"],
