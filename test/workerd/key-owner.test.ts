@@ -4,7 +4,7 @@ import type { KeyOwner } from "../../presets/objects.ts";
 import { HIGH_LOAD_PER_SECOND } from "../../shared/owner/load.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../shared/protocol/codec.ts";
 import { decodeReply } from "../../shared/protocol/lease-codec.ts";
-import { LEASE_SCHEMA, SCHEMA_MIN } from "../../shared/protocol/schema.ts";
+import { LEASE_SCHEMA, PLAN_WINDOWS_SCHEMA, SCHEMA_MIN } from "../../shared/protocol/schema.ts";
 import { durationMs } from "../../shared/time.ts";
 import {
   createLeaseRequest,
@@ -136,7 +136,7 @@ describe("KeyOwner", () => {
   it("replies to a frame of an unknown schema with the schema that it supports", async () => {
     const owner = newOwner();
     const newer = encodeFrame({}).slice();
-    newer[1] = LEASE_SCHEMA + 1;
+    newer[1] = PLAN_WINDOWS_SCHEMA + 1;
     expect(decodeEnvelope(await owner.ask(newer))).toMatchObject({
       schema: SCHEMA_MIN,
       value: { error: "unknown-schema", speaks: LEASE_SCHEMA },
