@@ -28,7 +28,7 @@ const CONTEXT = `
   export const app = new Hono<{ Variables: { user: typeof user; team: { quota: number } } }>();
   export declare const account: { id: string };
   export declare const payment: { id: string };
-  export declare const job: { runId: string; tokens: number };
+  export declare const job: { id: string; runId: string; tokens: number };
   export declare const binding: import("onecount/adapters").RateLimitBinding;
   export declare const betterAuth: (options: { rateLimit: { enabled: boolean; customStorage: object } }) => object;
   export declare const handler: ExportedHandler;

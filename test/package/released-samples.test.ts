@@ -148,7 +148,12 @@ describe.skipIf(release === undefined)("the user docs of 0.11.0", () => {
         recordResponses(before.getSite(setup), testCase),
         recordResponses(now.getSite(setup), testCase),
       ]);
-      expect(actual).toEqual(expected);
+      // In 0.11.0, `toResponse` sent no quota headers.
+      const omitAddedHeaders = (response: string, index: number): string =>
+        response.startsWith("2") || /^ratelimit/m.test(expected[index] ?? "")
+          ? response
+          : response.replace(/^ratelimit(-policy)?: .*\n/gm, "");
+      expect(actual.map(omitAddedHeaders)).toEqual(expected);
 
       // Two Workers that are broken in the same way must not pass.
       const statuses = expected.map((response) => Number.parseInt(response, 10));
