@@ -333,7 +333,7 @@ it.each([
   expect(await code("peek", "api", "ann")).toMatchObject({ remaining: 99 + credits });
 });
 
-it("a customer without quota is told the length of the current month, as after a move", async () => {
+it("a customer without quota gets the length of the current month, as after a move", async () => {
   const { site, code } = await start({ ...monthly, limits: { prepaid: 0 } });
   await code("topUp", "api", "ann", -50, { carryOver: true, plan: "prepaid" });
   await site.advanceTo("2027-02-10");
