@@ -21,7 +21,7 @@ interface DeadCode {
 }
 
 const ENCODER: DeadCode = {
-  alwaysTrue: ["this.useRecords === false", "this.skipValues"],
+  alwaysTrue: ["this.useRecords === false", "this.skipValues", "this.encodeUndefinedAsNil"],
   alwaysFalse: [
     "structures",
     "checkUseRecords",
@@ -34,13 +34,36 @@ const ENCODER: DeadCode = {
     "this.variableMapSize",
     "this.coercibleKeyAsNumber",
     "(useFloat32 = this.useFloat32) > 0",
+    "options.structuredClone",
+    "packr.structuredClone",
+    "options.useRecords != false",
+    "pendingNestedStructures",
+    "this.mapAsEmptyObject",
+    "this.setAsEmptyObject",
+    "this.onInvalidDate",
+    "this.largeBigIntToFloat",
+    "this.largeBigIntToString",
+    "encodeOptions & REUSE_BUFFER_MODE",
+    "encodeOptions & RESET_BUFFER_MODE",
+    "encodeOptions & RESERVE_START_SPACE",
+    // Only a getter or `toJSON` could start to encode during an encoding, and messages are plain data.
+    "packing",
     // Only custom extensions have `write`, or return bytes.
     "extension.write",
     "result",
   ],
   unused: [
-    "if (maxSharedStructures > 8160)",
+    "let isSequential =",
+    "let hasSharedStructures =",
+    "let maxSharedStructures =",
+    "if (maxSharedStructures",
+    "let maxOwnStructures =",
+    "if (maxOwnStructures",
+    "let useTwoByteRecords =",
+    "let sharedLimitId =",
+    "let maxStructureId =",
     "if (maxStructureId > 8256)",
+    "const saveState =",
     "const rebuildTransitions =",
     "const resetStructures =",
     "const writeStruct =",
@@ -59,11 +82,14 @@ const ENCODER: DeadCode = {
 const PRIVATE_EXTENSIONS = ["0x42", "0x62", "0x65", "0x69", "0x70", "0x73", "0x74", "0x78"];
 
 const DECODER: DeadCode = {
-  alwaysTrue: ["currentUnpackr.mapsAsObjects"],
+  alwaysTrue: ["currentUnpackr.mapsAsObjects", "this instanceof Unpackr"],
   alwaysFalse: [
     "options.sequential",
     "options.structures",
     "options.getStructures",
+    "options.int64AsNumber",
+    "this.structures",
+    "currentUnpackr.copyBuffers",
     "sequentialMode",
     "structure",
     "currentStructures.restoreStructures",
@@ -77,6 +103,12 @@ const DECODER: DeadCode = {
     "currentUnpackr.int64AsType === 'auto'",
     // The definition of a record, which then counts as an unknown extension.
     "value == 0x72",
+    // The codec passes a `Uint8Array`, and no options.
+    "source.constructor === ArrayBuffer",
+    "typeof options === 'object'",
+    // No release has written a map whose keys are big integers.
+    "typeof property === 'bigint'",
+    "extension.read",
     // Only a custom extension can start to decode while another frame is being decoded.
     "src",
     // Only the native decoder reads strings ahead.
@@ -91,6 +123,7 @@ const DECODER: DeadCode = {
     "try { let remaining =",
     ...PRIVATE_EXTENSIONS.map((type) => `currentExtensions[${type}] =`),
     "let errors =",
+    "export const typedArrays =",
     "let glbl =",
     "const builtinExtensions =",
     "for (let i = 0; i < 256; i++) { mult10[i] =",
