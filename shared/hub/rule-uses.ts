@@ -97,7 +97,10 @@ export const isTracked = ({ since }: RuleUse): boolean => since !== undefined;
 /** The next version may first run in another region, whose hub then has to know where unlisted accounts are. */
 export const isShared = (use: RuleUse): boolean => isTracked(use) || use.unlistedMs > 0;
 
-/** The other hubs have to learn of each shared use. They need to know how long it lasts only if entries could be retired. */
+/**
+ * The other hubs have to learn of each shared use. They need to know how long it lasts only if entries could be retired, or if
+ * an earlier version could return and look for its accounts.
+ */
 export function isWorthSending(
   before: readonly RuleUse[],
   after: readonly RuleUse[],
@@ -105,7 +108,10 @@ export function isWorthSending(
 ): boolean {
   const shared = after.filter(isShared);
   const known = new Map(before.filter(isShared).map((use) => [getName(use), use.usedUntil]));
+  const needsEnd = (use: RuleUse): boolean =>
+    groups.length > 0 ||
+    (use.unlistedMs > 0 && shared.some((other) => other !== use && other.rule === use.rule));
   const isNews = (use: RuleUse): boolean =>
-    !known.has(getName(use)) || (groups.length > 0 && known.get(getName(use)) !== use.usedUntil);
+    !known.has(getName(use)) || (needsEnd(use) && known.get(getName(use)) !== use.usedUntil);
   return shared.some(isNews) && (groups.length > 0 || shared.some(({ rule }) => rule !== ""));
 }
