@@ -305,7 +305,9 @@ export class BlockState {
     now: EpochMs,
   ): boolean {
     this.expireOwnerVersion(now);
-    if (epoch < this.epoch || (epoch === this.epoch && version < this.#version)) {
+    // An owner that has forgotten the client may reach the same epoch again, with lower versions.
+    const isLaterReply = "seq" in notice && issuedAt > this.#receivedAt;
+    if (epoch < this.epoch || (epoch === this.epoch && version < this.#version && !isLaterReply)) {
       return false;
     }
     const wasBlocked = this.getBlockedUntil(now) !== NEVER;
