@@ -163,9 +163,10 @@ export class LocalLimits {
   /**
    * True if a client may have a top-up that no announcement has reported, so the owner has to confirm that a
    * cost is too large. An isolate keeps no announcement about an unknown client, and a hub forgets it when it restarts.
+   * Under a limit of 0, only a top-up from another window can be spent, because it becomes credits.
    */
   get mayHaveTopUp(): boolean {
-    return this.limit > 0 && this.algorithm.hasFixedWindows;
+    return (this.limit > 0 || this.rule.windows !== undefined) && this.algorithm.hasFixedWindows;
   }
 
   /**

@@ -50,6 +50,7 @@ import { checkIdempotencyKey } from "./idempotency.ts";
 import { knowsAllUsage } from "./known-usage.ts";
 import {
   beginChange,
+  beginQuietChange,
   type CommandOutcome,
   commitChange,
   confirmUnchanged,
@@ -200,7 +201,7 @@ export function handleBlock(
   if (error !== undefined) {
     return refuse(error);
   }
-  const before = beginChange(account, keepPlan(account, command), now);
+  const before = beginQuietChange(account, keepPlan(account, command), now);
   const buildResult = () => inspectAccount(account, now);
   // An import can set an entry again that has been lifted.
   deleteNote(account, getEntryId("ban", action));

@@ -72,6 +72,14 @@ export function beginChange(account: Account, request: StatedLimit, now: EpochMs
   };
 }
 
+/** Like `beginChange`, for a command that sends no warnings. It does not begin a period of `warn_remaining` either. */
+export function beginQuietChange(account: Account, request: StatedLimit, now: EpochMs): StateBeforeChange {
+  const { marks } = account;
+  const before = beginChange(account, request, now);
+  account.marks = marks;
+  return before;
+}
+
 /**
  * Stores and announces a change, and serves the lease requests that were waiting.
  * @param triggers what to announce, or `undefined` for nothing

@@ -63,7 +63,10 @@ export interface CommandTraits<Action = CommandAction> {
   readonly awaitsDelivery: boolean;
   /** The reply says when the change applies everywhere, and names the client's linked counters. */
   readonly liftsBan: boolean;
-  /** It sends the quota warnings that are due. A move leaves them to the call that has caused it, which may add quota. */
+  /**
+   * It sends the quota warnings that are due. A move and a quiet `peek` leave them to the call that has caused them, which
+   * may add quota. A ban leaves them to the next call, because it does not wait for the account to move.
+   */
   readonly warns: boolean;
   /** Returns the fields that the reply has beside its result. */
   readonly describe: ((account: Account | undefined, now: EpochMs) => ReplyFields) | null;
@@ -77,6 +80,7 @@ type Actions = { readonly [Kind in Exclude<CommandAction["kind"], "adjust">]: Ac
     ? "refund-once"
     : Type]: Adjustment;
 } & {
+  readonly "quiet-peek": ActionByKind<"peek">;
   readonly inspect: ActionByKind<"peek">;
   readonly "inspect-transfer": ActionByKind<"peek">;
   readonly "acquire-once": ActionByKind<"acquire">;
@@ -88,6 +92,9 @@ type Actions = { readonly [Kind in Exclude<CommandAction["kind"], "adjust">]: Ac
 export function getCommandName(action: CommandAction): keyof Actions {
   switch (action.kind) {
     case "peek":
+      if (action.isQuiet) {
+        return "quiet-peek";
+      }
       return action.forTransfer ? "inspect-transfer" : action.cost === undefined ? "inspect" : "peek";
     case "acquire":
       return action.id === undefined ? "acquire" : "acquire-once";
@@ -163,6 +170,7 @@ const BAN = {
   retry: retryBlock,
   lists: "sets",
   awaitsDelivery: false,
+  warns: false,
 } as const;
 const OVERRIDE = { ...CHANGE, handle: handlers.handleOverride, namesPeers: true, lists: "sets" } as const;
 /** These can be repeated at any time. */
@@ -178,6 +186,7 @@ const MOVE = {
 
 const COMMANDS: { readonly [Name in keyof Actions]: CommandTraits<Actions[Name]> } = {
   peek: { ...READ, survey: "ordinary" },
+  "quiet-peek": { ...READ, survey: "ordinary", warns: false },
   inspect: { ...READ, survey: "passive" },
   "inspect-transfer": { ...READ, survey: "passive", account: "ignores", describe: describeTransfer },
 

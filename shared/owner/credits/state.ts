@@ -26,6 +26,8 @@ export const periodSchema = v.object({
   returnable: count,
   /** The sum of `paid` that `billing/payments.ts` has noted. Version 0.11.0 drops it. */
   noted: v.optional(count),
+  /** When the newest usage was made that `paid` has paid for, and that has left the log (`quota/plan-window.ts`). */
+  droppedAt: v.optional(time),
 });
 export type CreditPeriod = Readonly<v.InferOutput<typeof periodSchema>>;
 

@@ -85,13 +85,9 @@ export function arrive(
     chargeAccount(account, { at: now, cost: counter.added }, now, false);
   }
 
-  mergeCreditPeriods(
-    account,
-    hasCredits ? arriving : undefined,
-    { ownCredits, isAlike, isTaken: counter.isTaken },
-    now,
-  );
-  mergeTopUps(account, arriving, topUp, parcel.to.place, isAlike, now);
+  const merge = { ownCredits, isAlike, isTaken: counter.isTaken };
+  mergeCreditPeriods(account, hasCredits ? arriving : undefined, merge, now);
+  mergeTopUps(account, arriving, topUp, parcel.to.place, merge, now);
   if (!counter.isTaken) {
     rearmMarks(account, now, true);
   }

@@ -6,7 +6,7 @@ import { type Account, getBannedUntil, getParcel } from "../account.ts";
 import { inspectAccount } from "../account-status.ts";
 import { getManualState } from "../bans/manual-state.ts";
 import {
-  beginChange,
+  beginQuietChange,
   type CommandOutcome,
   commitChange,
   confirmUnchanged,
@@ -42,7 +42,7 @@ function createHandler<Action extends CommandAction>(
   ) => isDifferent,
 ): Handler<Action> {
   return (account, command, action, now) => {
-    const { wasBanned } = beginChange(account, keepLimitAndAnchor(command), now);
+    const { wasBanned } = beginQuietChange(account, keepLimitAndAnchor(command), now);
     const [announced, stored] = [describeAnnounced(account, now), describeStored(account)];
     if (change(account, action, now) === "cannot-move") {
       return refuse("cannot-move");

@@ -156,12 +156,18 @@ export function mergeTopUps(
   arriving: Account,
   amount: number,
   place: Place,
-  isAlike: boolean,
+  { isAlike, isTaken }: PeriodMerge,
   now: EpochMs,
 ): void {
   const { hashId, owners, keyId } = place;
   const stamp = { by: "code", at: now, hashId, owners, keyId };
   if (isAlike && amount > 0) {
+    // `applyTopUp` would charge the credits under a limit without the top-up, which makes what they have paid for final.
+    const { topUp } = arriving;
+    if (isTaken && account.topUp === undefined && amount === topUp?.amount) {
+      account.topUp = { ...topUp, at: now, stamp: topUp.stamp && stamp };
+      return;
+    }
     applyTopUp(account, amount, stamp, now, Math.min(amount, arriving.topUp?.spent ?? 0));
     return;
   }

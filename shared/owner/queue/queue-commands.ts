@@ -40,7 +40,7 @@ import {
   getUsedQuota,
   SLOT_RETRY_DELAY,
 } from "../quota/quota.ts";
-import { noteAllowedCost } from "../quota/warning.ts";
+import { keepWarned, noteAllowedCost } from "../quota/warning.ts";
 import { findChargeEntry, reduceCharge, takeExpiredSlot } from "./expired-slots.ts";
 import { getChargeTime, QUEUE_SLOTS_MAX, type QueueSlot } from "./slot-queue.ts";
 
@@ -326,16 +326,12 @@ function settleLate(account: Account, ticket: string, cost: number, now: EpochMs
 
     // Credits whose usage has left the counter return only if they have paid for this reservation.
     const isCounted = period && period.end > now && slot.at >= account.forgivenUntil;
-    const creditsMax = isCounted ? Math.max(slot.prepaid ?? 0, period.counted - period.own) : refund.cost;
+    const spentCredits = (slot.prepaid ?? 0) - (account.topUp?.spent ?? 0);
+    const creditsMax = isCounted ? Math.max(spentCredits, period.counted - period.own) : refund.cost;
     const returned = Math.min(refund.cost, creditsMax);
     const logged = refund.cost - getDroppedCredits(account, { ...refund, cost: returned });
-    refundCredits(
-      account,
-      refund,
-      () => reduceCharge(account, refund.at, logged),
-      now,
-      refund.cost - returned,
-    );
+    const lowerLog = (): void => reduceCharge(account, refund.at, logged);
+    keepWarned(account, () => refundCredits(account, refund, lowerLog, now, refund.cost - returned));
   }
 
   // A top-up that has ended gets nothing back, but has not paid for more than the cost either.

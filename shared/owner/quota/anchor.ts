@@ -120,7 +120,9 @@ export function advanceAnchor(account: Account, now: EpochMs, isReset = false): 
     return;
   }
   // An account that has never counted anything has no earlier window to end.
-  const isUnused = slots.length + leases.all.size === 0;
+  const isUnused =
+    slots.length === 0 &&
+    [...leases.all.values()].every((record) => anchor === undefined && getHeldCost(record) === 0);
   const change = !isUnused && { since: start, replaced: anchor };
   setCalendar(account, { ...calendar, ...change, anchor: next, unit: policy.calendar.unit }, now);
   account.topUp = hasTopUp ? { ...topUp, at: now } : undefined;

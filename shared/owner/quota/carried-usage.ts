@@ -3,8 +3,10 @@
  * window depends on the key's hash, and after an edit of `align` or `time_zone`. The usage and the top-ups then count in this
  * account's windows until the other one ends.
  */
+
 import type { EpochMs } from "../../time.ts";
 import type { Account } from "../account.ts";
+import { omitFromInvoice } from "../billing/payments.ts";
 import { acceptCounter } from "../credits/credits.ts";
 import { getAlgorithm, refundUsage } from "./algorithms.ts";
 import { getPeriodEnd } from "./period-quota.ts";
@@ -25,15 +27,18 @@ export function advanceCarriedUsage(account: Account, now: EpochMs): void {
 
   // A view of the account shares its log.
   account.slots = [...account.slots];
-  if (until <= now) {
-    refundUsage(account.slots, amount, policy);
-    // This is no refund, so what the usage has spent of a top-up stays on the invoice.
-    account.topUp &&= { ...account.topUp, spent: undefined, base: undefined };
-  } else {
-    account.topUp = topUp > 0 ? { amount: topUp, at: now } : undefined;
-    if (amount > 0) {
-      getAlgorithm(policy).add(account.slots, { at: now, cost: amount }, policy, now);
+
+  // This is neither a refund nor new usage, so what the usage has spent of a top-up stays on the invoice as it is.
+  omitFromInvoice(account, now, () => {
+    if (until <= now) {
+      refundUsage(account.slots, amount, policy);
+    } else {
+      account.topUp = topUp > 0 ? { amount: topUp, at: now } : undefined;
+      if (amount > 0) {
+        getAlgorithm(policy).add(account.slots, { at: now, cost: amount }, policy, now);
+      }
     }
-  }
-  acceptCounter(account, false);
+    account.topUp &&= { ...account.topUp, spent: 0, base: 0 };
+    acceptCounter(account, false);
+  });
 }

@@ -14,8 +14,9 @@ export function noteRequest(account: Account, request: StatedLimit, now: EpochMs
   const previous = account.lastRequest;
   const { plan } = request.rule;
   const limit = request.codeLimit === undefined ? previous?.limit : (request.codeLimit ?? undefined);
+  const hasExpired = previous !== describeLastRequest(account, now);
   account.lastRequest = (plan ?? limit) === undefined ? undefined : { plan, limit, at: now };
-  return plan !== previous?.plan || limit !== previous?.limit;
+  return hasExpired || plan !== previous?.plan || limit !== previous?.limit;
 }
 
 export function describeLastRequest(

@@ -10,7 +10,7 @@ import { type CalendarUnit, getCalendarAlignment, getCalendarWindow } from "../.
 import { isForever } from "../../forever.ts";
 import type { RulePolicy } from "../../protocol/policy.ts";
 import { type Spending, sumCosts } from "../../spending.ts";
-import { type EpochMs, earlier } from "../../time.ts";
+import { type EpochMs, earlier, later, NEVER } from "../../time.ts";
 import { Account } from "../account.ts";
 import { countClaimedQuota } from "../billing/overage.ts";
 import { appendLots, deposit, splitLots, sumLots } from "../credits/balance.ts";
@@ -141,11 +141,16 @@ function moveCreditPeriod(account: Account, slots: readonly Spending[], now: Epo
 
   const { start, end } = getCalendarWindow(policy.calendar as NonNullable<RulePolicy["calendar"]>, now);
   const period = credits.periods.at(-1) as CreditPeriod;
-  const recentCost = period.start < start ? sumCosts(slots.filter(({ at }) => at >= start)) : Infinity;
+  const spent = getSpentCredits(credits);
+  const isAllRecent = later(period.start, period.droppedAt ?? NEVER) >= start;
+  const recentUsage = sumCosts(slots.filter(({ at }) => at >= start));
+  const recentCost = isAllRecent ? Infinity : Math.min(spent, recentUsage);
   const [older, paid] = splitLots(period.paid, Math.max(0, sumLots(period.paid) - recentCost));
   const before = older.length > 0 ? [{ ...period, end: start, paid: older, noted: sumLots(older) }] : [];
 
-  const current = { ...period, start, end, paid, noted: period.noted && period.noted - sumLots(older) };
+  const noted = period.noted && period.noted - sumLots(older);
+  const droppedAt = spent > 0 ? earlier(slots.at(-1)?.at ?? now, now) : period.droppedAt;
+  const current = { ...period, start, end, paid, noted, droppedAt };
   account.credits = { ...credits, periods: [...credits.periods.slice(0, -1), ...before, current] };
   acceptCounter(account, true);
 }

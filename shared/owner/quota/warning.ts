@@ -81,6 +81,14 @@ export function rearmWarnings(account: Account, now: EpochMs): void {
   setWarned(account, reached);
 }
 
+/** Makes a change that may return credits. The higher limit is no reason to announce a level again. */
+export function keepWarned(account: Account, change: () => void): void {
+  const before = getQuota(account).limit;
+  change();
+  const added = Math.max(0, getQuota(account).limit - before);
+  account.warned = account.warned?.map((record) => ({ ...record, limit: record.limit + added }));
+}
+
 /** True if a cost was rejected because the quota is used up, and not because it is reserved or the cost is unusually large. */
 function hasRunOut(
   { credits, lastCost = 0 }: Account,

@@ -30,6 +30,14 @@ const DURATION_SHAPES: readonly Shape[] = [
   { window: "7d", algorithm: "sliding-window" },
 ];
 
+/** Each of these seeds reaches a state that few others do. */
+const RARE_SEEDS = {
+  unchanged: [],
+  changed: [10505, 11276, 11864, 11885],
+  plans: [11023, 11070, 11249, 11351, 11455, 11489, 11622, 11909],
+  sums: [11176],
+};
+
 /** Leaves out the steps whose results are unspecified, and runs the others. */
 async function compareWithModel(drawn: Program): Promise<Comparison> {
   const [anchor] = drawn.steps.flatMap((step) => ("anchor" in step ? [step.anchor] : []));
@@ -106,12 +114,14 @@ function checkSeed(seed: number, hasChanges: boolean): Promise<void> {
   return check(drawProgram(random, { seed, version, hasAnchor, deployments }), compareWithModel);
 }
 
-it.each(listSeeds(cases(30)))("an account follows the model without a change (SEED=%i)", (seed) =>
-  checkSeed(seed, false),
+it.each(listSeeds(cases(30), RARE_SEEDS.unchanged))(
+  "an account follows the model without a change (SEED=%i)",
+  (seed) => checkSeed(seed, false),
 );
 
-it.each(listSeeds(cases(60)))("an account follows the model across changes (SEED=%i)", (seed) =>
-  checkSeed(seed, true),
+it.each(listSeeds(cases(60), RARE_SEEDS.changed))(
+  "an account follows the model across changes (SEED=%i)",
+  (seed) => checkSeed(seed, true),
 );
 
 /** Returns a rule whose plans have windows, and a change that keeps its counters. */
@@ -126,13 +136,16 @@ function drawPlanRule(random: Random, mayAddPlan: boolean): Pick<ProgramOptions,
   return { version, deployments: [[pick(random, changes)]] };
 }
 
-it.each(listSeeds(cases(30)))("plans with their own windows follow the model (SEED=%i)", (seed) => {
-  const random = seededRandom(seed);
-  const options = { seed, hasAnchor: random() < 0.25, ...drawPlanRule(random, true) };
-  return check(drawProgram(random, options), compareWithModel);
-});
+it.each(listSeeds(cases(30), RARE_SEEDS.plans))(
+  "plans with their own windows follow the model (SEED=%i)",
+  (seed) => {
+    const random = seededRandom(seed);
+    const options = { seed, hasAnchor: random() < 0.25, ...drawPlanRule(random, true) };
+    return check(drawProgram(random, options), compareWithModel);
+  },
+);
 
-it.each(listSeeds(cases(30)))(
+it.each(listSeeds(cases(30), RARE_SEEDS.sums))(
   "no sequence of plans gets more than the sum of their limits (SEED=%i)",
   (seed) => {
     const random = seededRandom(seed);

@@ -19,6 +19,9 @@ import { listSeeds, pick } from "./plain-object/draw.ts";
 
 const SHAPES = [...CALENDAR_SHAPES, ...CALENDAR_SHAPES, { window: "forever" } as const, ...PLAN_SHAPES];
 
+/** Each of these seeds reaches a state that few others do. */
+const RARE_SEEDS = [10350, 10428, 10444, 10528, 11010, 11270, 11424, 11696, 11869];
+
 /** An isolate that rejects a request from memory does not know the usage. */
 const isRejectedFromMemory = (step: Step | undefined, { success, used }: Observation): boolean =>
   step?.kind === "limit" && success === false && used === undefined;
@@ -89,7 +92,7 @@ function checkChange(seed: number, change: (version: Version) => Version): Promi
   return check(drawProgram(random, options), compareWithControl);
 }
 
-describe.each(listSeeds(cases(30)))("SEED=%i", (seed) => {
+describe.each(listSeeds(cases(30), RARE_SEEDS))("SEED=%i", (seed) => {
   it("a new secret is invisible", () =>
     checkChange(seed, ({ shape, secret }) => ({ shape, secret: secret + 1 })));
 

@@ -8,6 +8,7 @@ import {
   formatTime,
   HOUR,
   MINUTE,
+  REMAINING_LEVELS,
   RULE,
   readLimit,
   readWindow,
@@ -60,8 +61,12 @@ interface Period extends Span {
   paidAt?: number;
   /** The start of its last window, if that is before its own. */
   windowStart?: number;
+  /** If an edit has begun the period, the start of the new rule's window. */
+  editedStart?: number;
   /** The limit with top-ups, as of the last step in the period. */
   quota: number;
+  /** The latest plan's limit above 0 since the top-up, unless a charge has followed under a limit of 0. */
+  limit: number;
 }
 
 interface Reservation {
@@ -166,6 +171,7 @@ const createPeriod = (span: Span, debt = 0): Period => ({
   warned: debt > 0 ? undefined : [],
   paid: [],
   quota: 0,
+  limit: 0,
 });
 
 export const createAccount = (version: Version, now: number): Account => ({
@@ -233,13 +239,10 @@ export class Model {
 
     const before = { limit: account.planLimit, override: account.override };
     this.#before = this.#measureLeft();
-    // Such a top-up first asks for the end of the period, which is a call under the earlier plan.
-    const peeked = this.#buysCredits(step)
-      ? this.#warnRemaining({ ...step, kind: "peek", cost: 1 }, {}, before.limit)
-      : undefined;
     const expectation = this.#call(step);
     if (account.planLimit !== undefined) {
       this.#period.quota = this.#getQuota();
+      this.#period.limit = this.#period.topUp > 0 ? account.planLimit || this.#period.limit : 0;
     }
     this.#coverOverage();
     // Free quota would pay in place of a reservation's credits.
@@ -256,15 +259,13 @@ export class Model {
       this.#open.every(({ credits, until }) => credits.length === 0 || until < (overrideEnd ?? Infinity)),
     );
 
+    // A ban leaves the warnings that are due to the next call.
+    if (step.kind === "block") {
+      return { warnings: [], ...Object.fromEntries(REMAINING_LEVELS.map((level) => [`left${level}`, []])) };
+    }
     const hasNewLimit = before.limit !== account.planLimit || before.override !== account.override;
     const warnings = this.#warn(step, expectation, hasNewLimit);
-    const left = Object.entries(this.#warnRemaining(step, expectation, account.planLimit)).flatMap(
-      ([name, sent]) => {
-        const earlier = peeked === undefined ? [] : (peeked[name] as unknown[] | undefined);
-        return earlier === undefined ? [] : [[name, earlier.concat(sent)]];
-      },
-    );
-    return { ...expectation, ...warnings, ...Object.fromEntries(left) };
+    return { ...expectation, ...warnings, ...this.#warnRemaining(step, expectation) };
   }
 
   /** Returns the quota and the credits that are left or reserved, unless that is unspecified. */
@@ -280,12 +281,8 @@ export class Model {
     return { left, quota: left === 0 && this.#getLimit() === 0 ? 0 : quota };
   }
 
-  #warnRemaining(
-    step: Step,
-    { success, served, duplicate }: Expectation,
-    limit: number | undefined,
-  ): Expectation {
-    const { remainingWarnings, now, version } = this.#account;
+  #warnRemaining(step: Step, { success, served, duplicate }: Expectation): Expectation {
+    const { remainingWarnings, now, version, planLimit: limit } = this.#account;
     const effects: Partial<Record<Step["kind"], Change["effect"]>> = {
       buy: step.kind === "buy" && step.amount < 0 ? "lowers" : "rearms",
       topUp: "rearms",
@@ -379,7 +376,9 @@ export class Model {
       ? { used: spent, limit: spent + balance.length + held - owed }
       : this.#measure();
     const hasReached = (level: number): boolean => limit > 0 && used / limit >= level;
-    if (["reset", "topUp", "buy"].includes(step.kind) && period.warned?.length) {
+    const addsQuota =
+      step.kind === "reset" || step.kind === "topUp" || (step.kind === "buy" && step.amount > 0);
+    if (addsQuota && period.warned?.length) {
       period.warned = isPrepaid ? undefined : period.warned.filter(hasReached);
     }
     if (isPrepaid ? purchase === undefined || !this.#hasCredits : period.warned === undefined) {
@@ -623,8 +622,11 @@ export class Model {
   #count(period: Period, own: number, credits: Credits): void {
     const { version, expiries, log, invoice, now } = this.#account;
     if (period.spentTopUp < period.topUp && period === this.#period && own > 0) {
-      const beyondPlan = period.own + own - (this.#getQuota() - period.topUp);
-      const spent = this.#getLimit() === 0 ? 0 : Math.min(period.topUp, beyondPlan);
+      // Under a limit of 0, a top-up pays only for a reservation that has counted on it.
+      const isStopped = this.#getLimit() === 0;
+      const beyondPlan =
+        period.own + own - (this.#getQuota(isStopped ? period.limit : undefined) - period.topUp);
+      const spent = isStopped && !period.limit ? 0 : Math.min(period.topUp, beyondPlan);
       invoice.prepaid += Math.max(0, spent - period.spentTopUp);
       period.spentTopUp = Math.max(spent, period.spentTopUp);
     }
@@ -806,7 +808,7 @@ export class Model {
       overage: 0,
       clearedOverage,
     });
-    account.periods.push(createPeriod({ start: now, end: window.end }));
+    account.periods.push({ ...createPeriod({ start: now, end: window.end }), editedStart: window.start });
     account.requestLimit = null;
     account.remainingWarnings = {
       ...createRemainingWarnings(),
@@ -956,8 +958,6 @@ export class Model {
     const window =
       this.#readLimit(step) === undefined ? account.requestWindow : readWindow(step, account.version.shape);
     const view = this.#viewIn(window);
-    // Under a limit of 0, an isolate asks the owner only if it knows of credits, and the top-up is none yet.
-    assume(view === this || planLimit > 0 || this.#period.topUp === 0 || step.kind !== "limit");
     if (step.kind === "peek") {
       const success = this.#isSure && { success: view.#getRemaining(planLimit) > 0 };
       return { ...view.#describe(planLimit), ...success, ...(this.#isBanned && { success: false }) };
@@ -1039,7 +1039,7 @@ export class Model {
       const { prepaid } = account.invoice;
       // Credits from before a reset or another window stay spent.
       const returnable =
-        period === this.#period ? Math.max(reservation.prepaid, period.count - period.own) : Infinity;
+        period === this.#period ? Math.max(reservation.credits.length, period.count - period.own) : Infinity;
       const kept = period.paid.splice(0, Math.max(0, period.paid.length - returnable));
       this.#lower(period, reservation.isRefunded ? 0 : unused);
       period.paid.unshift(...kept);
@@ -1129,11 +1129,16 @@ export class Model {
     }
 
     const at = chargedAt ?? now;
-    let period = periods.find(({ start, end }) => start <= at && at < end);
-    // After an edit, the current window can overlap earlier periods.
-    const { start } = this.#getWindow(version, now);
     const hasPayments = ({ paid, overage, clearedOverage }: Period): boolean =>
       paid.length + overage + clearedOverage > 0;
+    let period = periods.find(({ start, end }) => start <= at && at < end);
+    // The first window after an edit also covers the time before it.
+    const edited = periods.find(({ editedStart = Infinity, end }) => editedStart <= at && at < end);
+    if (period === undefined || (edited && edited !== current && !period.isCut && !hasPayments(period))) {
+      period = edited;
+    }
+    // After an edit, the current window can overlap earlier periods.
+    const { start } = this.#getWindow(version, now);
     assume(
       !periods.some(
         (other) =>
@@ -1227,6 +1232,7 @@ export class Model {
       this.#payDebt();
     } else {
       assume(this.#isSure && account.debt === 0 && account.override?.limit !== 0);
+      this.#period.limit = 0;
       const overage = this.#pay(step.amount);
       this.#count(this.#period, overage, []);
       this.#period.overage += overage;

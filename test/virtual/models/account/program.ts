@@ -225,8 +225,8 @@ class Customer {
         return first?.kind === "reserve" ? this.#reserve({ ...first, ...changes, id }) : this.draw(at);
       }
       case "settle": {
-        // A receipt is valid for at least a day.
-        this.#open = this.#open.filter(({ id }) => at - (this.steps[id] as Step).at < DAY);
+        // A receipt is valid for at least a day. A repeated call returns the first one.
+        this.#open = this.#open.filter((job) => at - this.#findFirstCall(job).at < DAY);
         const [reservation] = this.#open.splice(drawBelow(random, this.#open.length), 1);
         const used = reservation && pick(random, [0, 1, reservation.cost, reservation.cost + 25, 140]);
         return reservation ? { kind, id: reservation.id, cost: used as number } : this.draw(at);
@@ -262,6 +262,11 @@ class Customer {
   #reserve(action: Extract<Action, { kind: "reserve" }>): Action {
     this.#open = [...this.#open.slice(-2), action];
     return action;
+  }
+
+  #findFirstCall({ id, idempotencyKey: key }: Extract<Action, { kind: "reserve" }>): Step {
+    const first = this.steps.find((step) => "idempotencyKey" in step && step.idempotencyKey === key);
+    return first ?? (this.steps[id] as Step);
   }
 
   #pickStep(isWanted: (step: Step) => boolean): Step | undefined {

@@ -149,11 +149,15 @@ export function drawCase(seed: number): Case {
   return { ...setup, arrivals: arrivals.sort((a, b) => a.atMs - b.atMs) };
 }
 
-/** `SEED=7` replays one case, and `SEED=1000 SEEDS=500` runs 500 cases from that seed on. */
-export function listSeeds(defaultCount: number): number[] {
+/**
+ * `SEED=7` replays one case, and `SEED=1000 SEEDS=500` runs 500 cases from that seed on.
+ * @param rare seeds that reach rare states. They run unless `SEED` is set.
+ */
+export function listSeeds(defaultCount: number, rare: readonly number[] = []): number[] {
   const count = isPlainRun ? Math.ceil(defaultCount / 3) : defaultCount;
   const { SEED, SEEDS = SEED === undefined ? count : 1 } = process.env;
-  return Array.from({ length: Number(SEEDS) }, (_, index) => Number(SEED ?? 1) + index);
+  const seeds = Array.from({ length: Number(SEEDS) }, (_, index) => Number(SEED ?? 1) + index);
+  return SEED === undefined && !isPlainRun ? [...seeds, ...rare] : seeds;
 }
 
 export const describeCase = (seed: number, { arrivals, ...setup }: Case): string =>
