@@ -12,8 +12,8 @@ const readSample = (guide: string, file: string): string =>
   );
 
 it.each([
-  ["Node", "vitest.config.ts", "51 passed | 1 skipped (52)"],
-  ["workerd", "vitest.workerd.config.ts", "52 passed (52)"],
+  ["Node", "vitest.config.ts", "53 passed | 1 skipped (54)"],
+  ["workerd", "vitest.workerd.config.ts", "54 passed (54)"],
 ])(
   "the same test files pass in %s, and log no errors or routine events",
   async (runtime, config, total) => {

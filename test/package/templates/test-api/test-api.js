@@ -50,7 +50,8 @@ const callApi = (path, token) =>
 beforeEach(resetLimiters);
 afterEach(() => {
   vi.useRealTimers();
-  for (const name of ["ENFORCE", "ADMIN_TOKEN"]) delete env[name];
+  vi.restoreAllMocks();
+  for (const name of ["ENFORCE", "ADMIN_TOKEN", "WARN_URL", "WARN_SECRET"]) delete env[name];
 });
 
 it("a quota is read, charted and erased", async () => {
@@ -321,6 +322,30 @@ it("holds a socket's slot until it closes, and repeats no reservation", async ()
 
   connection.dispatchEvent(new Event("close"));
   expect([await reserve("10s"), await reserve(0)]).toMatchObject([{ success: true }, { duplicate: true }]);
+});
+
+it("renews a daily plan, but not a trial, and keeps an override for a year", async () => {
+  const limits = { free: { limit: 3, window: "day" } };
+  const plans = createLimiter({ rules: { sold: { limit: 5, window: "forever", limits, deadline: "10s" } } });
+  await plans.limit("sold", "ann", { plan: "free", cost: 3 });
+  await plans.limit("sold", "bob", { cost: 5 });
+  await plans.override("sold", "cy", 50, "365d");
+  await advanceTime("100d");
+
+  expect(await plans.limit("sold", "ann", { plan: "free" })).toMatchObject({ success: true, remaining: 2 });
+  expect(await plans.limit("sold", "bob")).toMatchObject({ success: false, retryAfter: 0 });
+  expect(await plans.limit("sold", "cy")).toMatchObject({ limit: 50 });
+});
+
+it("sends a warning at a remaining amount to the webhook", async () => {
+  Object.assign(env, { WARN_URL: "https://example.com/warn", WARN_SECRET: btoa("a-secret-that-is-long-enough") });
+  const fetch = vi.spyOn(globalThis, "fetch").mockImplementation(async () => new Response());
+  const quotas = createLimiter({ rules: { paid: { limit: 10, window: "month", warn_remaining: 4, deadline: "10s" } } });
+  await quotas.limit("paid", "ann", { cost: 7 });
+  await advanceTime("1m");
+
+  const sent = fetch.mock.calls.map(([, { body }]) => JSON.parse(body));
+  expect(sent).toMatchObject([{ kind: "warn_remaining", level: 4, remaining: 3 }]);
 });
 
 it("serves the HTTP API", async () => {
