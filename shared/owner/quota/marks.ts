@@ -10,6 +10,8 @@ export const marksSchema = v.object({
   top: v.number(),
   /** The mark under lower limits. */
   lower: v.number(),
+  /** The levels below `top` that a lower plan has sent while a higher level still waits. */
+  sent: v.optional(v.array(count)),
   /** The marks are raised once the window that contains this time has ended. */
   at: time,
 });

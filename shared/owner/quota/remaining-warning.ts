@@ -39,6 +39,9 @@ function measure(account: Account, now: EpochMs): { used: number; limit: number;
   return { used, limit, remaining: Math.max(0, limit - used) };
 }
 
+const keepReached = (levels: number[] | undefined, remaining: number): number[] | undefined =>
+  levels?.filter((level) => remaining <= level);
+
 /** Raises the marks in a new period, and after an upgrade. Call this once a request's limit applies, and before it is charged. */
 export function renewMarks(account: Account, now: EpochMs): void {
   const { policy, warned = [] } = account;
@@ -58,6 +61,7 @@ export function renewMarks(account: Account, now: EpochMs): void {
   const isNewPeriod = getPeriodEnd(policy, marks.at) <= now && (isLowerPlan || policy.windows === undefined);
   if (isNewPeriod) {
     marks.lower = Math.max(marks.lower, remaining);
+    marks.sent = keepReached(marks.sent, remaining);
     // Under other algorithms, quota returns gradually. Levels are rearmed from one window after the last warning on.
     marks.at = ALGORITHMS[policy.algorithm].hasFixedWindows ? now : marks.at;
   }
@@ -72,7 +76,7 @@ export function renewMarks(account: Account, now: EpochMs): void {
 
   const renewsTop = period.limit > marks.limit || marks.until <= now || (isNewPeriod && !isLowerPlan);
   const top = Math.max(isLowerPlan ? marks.lower : marks.top, remaining);
-  account.marks = renewsTop ? { ...marks, ...period, top } : marks;
+  account.marks = renewsTop ? { ...marks, ...period, top, sent: keepReached(marks.sent, remaining) } : marks;
 }
 
 /**
@@ -86,7 +90,8 @@ export function rearmMarks(account: Account, now: EpochMs, isReplaced = false): 
   }
   const { remaining } = measure(account, now);
   const raise = (mark: number): number => Math.max(isReplaced ? 0 : mark, remaining);
-  account.marks = { ...marks, top: raise(marks.top), lower: raise(marks.lower) };
+  const sent = keepReached(marks.sent, remaining);
+  account.marks = { ...marks, top: raise(marks.top), lower: raise(marks.lower), sent };
 }
 
 /** Returns the levels that can be sent under the client's current plan, highest first. */
@@ -96,7 +101,7 @@ function listArmed(account: Account): readonly number[] {
     return [];
   }
   const mark = getRequestLimit(account) < marks.limit ? marks.lower : marks.top;
-  return policy.warnRemaining?.filter((level) => level < mark) ?? [];
+  return policy.warnRemaining?.filter((level) => level < mark && !marks.sent?.includes(level)) ?? [];
 }
 
 /** Returns the quota that is not leased, so that the request which reaches the next level has to ask the owner. */
@@ -145,7 +150,8 @@ export function takeRemainingWarnings(account: Account, now: EpochMs): readonly 
     const until = getPeriodEnd(policy, now);
     const record = { level: Math.min(...due) + RECORD_OFFSET, until, used: 0, limit: 0 };
     account.warned = [...warned.filter(({ level }) => level < RECORD_OFFSET), record];
-    account.marks = { ...account.marks, at: now, until: later(marks.until, until) };
+    const sent = lowersTop ? marks.sent : [...(marks.sent ?? []), ...due];
+    account.marks = { ...account.marks, sent, at: now, until: later(marks.until, until) };
   }
   return due.map((level) => ({
     id: `${policy.version}-${key}-${now}-remaining-${level}`,

@@ -167,6 +167,17 @@ it("warns after a downgrade, and not again after the return to the earlier plan"
   expect(await takeWarnings()).toEqual([]);
 });
 
+it("a higher plan sends its own levels, but none that a lower plan has sent", async () => {
+  await deployRule({ warn_remaining: [100, 10] });
+  await spend(1, "pro");
+  await spend(44, "small");
+  expect(await takeWarnings()).toEqual([5]);
+
+  await spend(1_950, "pro");
+  await advance(MINUTE);
+  expect(warnings.map(({ level }) => level)).toEqual([100]);
+});
+
 it("counts reserved quota as left until it is settled", async () => {
   const first = await code("reserve", "api", "acme", { cost: 1_000 });
   await code("settle", first.receipt, 10);

@@ -124,7 +124,6 @@ export function predictRemainingWarnings(
 
   const expected: Record<string, unknown> = {};
   const mayBeLowerPlan = (limit ?? 0) < warnings.mayBeHighest;
-  let hasUnsentLevel = false;
   const predict = (state: State, level: number): State => {
     if (state.is === "sent" || (after !== undefined && after > level)) {
       expected[`left${level}`] = [];
@@ -141,15 +140,10 @@ export function predictRemainingWarnings(
     }
     if (state.is === "armed" && (limit ?? 0) >= state.from) {
       expected[`left${level}`] = [isBurst || after];
-      // While a higher level waits for the highest plan, that plan sends this one too.
-      return mayBeLowerPlan && hasUnsentLevel ? OPEN : { is: "sent", at: now };
+      return { is: "sent", at: now };
     }
     return mayBeLowerPlan ? OPEN : { is: "sent", at: 0 };
   };
-  update(warnings, (state, level) => {
-    const next = predict(state, level);
-    hasUnsentLevel ||= next.is !== "sent";
-    return next;
-  });
+  update(warnings, predict);
   return expected;
 }
