@@ -97,6 +97,7 @@ export function arrive(
   // The rule may have been renamed since this address was last used.
   changeLimit(account, { policy: { ...account.policy, name: parcel.to.policy.name } }, now);
   account.claimedBy ||= arriving.claimedBy;
+  account.commandedAt = later(account.commandedAt, arriving.commandedAt);
   addPeers(account, [{ ...from, movedAt: at }]);
   writeNotes(account, [[from.hash, ARRIVED, at, until]], now);
   if (isAlike) {

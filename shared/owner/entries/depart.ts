@@ -25,7 +25,7 @@ import {
   later,
   NEVER,
 } from "../../time.ts";
-import { Account, getParcel } from "../account.ts";
+import { Account, getParcel, getUsedAt } from "../account.ts";
 import { notePrepaid } from "../billing/payments.ts";
 import { chargeUnreported } from "../commands/adjustments.ts";
 import { listRecords } from "../commands/idempotency.ts";
@@ -153,6 +153,8 @@ function pack(account: Account, takesReservations: boolean, now: EpochMs): Accou
 
   const empty = new Account({ rule: account.policy, key: account.key });
   const moving = Object.assign(empty, pickFields(account, "counter", "merged"), { leases: new LeaseTable() });
+  // The account expires as long after its last request as it would have here.
+  moving.commandedAt = getUsedAt(account);
   account.overage = undefined;
   if (takesReservations) {
     const { queue } = account.leases;

@@ -40,6 +40,7 @@ const FATES = {
   idempotency: "merged",
   notes: "merged",
   away: "merged",
+  commandedAt: "merged",
   // Only reservations move. An isolate returns its lease where it got it.
   leases: "merged",
 
@@ -53,7 +54,6 @@ const FATES = {
   peers: "stays",
   handedOver: "stays",
   executed: "stays",
-  commandedAt: "stays",
   // Usage records are delivered from where they were made.
   pluginData: "stays",
   unrecorded: "stays",
