@@ -24,7 +24,7 @@ const TOOLS = {
   vite: "npm:@voidzero-dev/vite-plus-core@8.4.2000",
   "vite-plus": "1.10.0",
   vitest: "5.1.2",
-  wrangler: "4.178.0",
+  wrangler: "4.180.0",
 };
 
 const deploy = (mode?: string): string => `npx cf deploy${mode ? ` --mode ${mode}` : ""}`;

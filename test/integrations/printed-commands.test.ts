@@ -10,7 +10,7 @@ const VITE = {
   deploy: (env = "") => `CLOUDFLARE_ENV=${env} npm run build && npx wrangler deploy`,
   manifest: {
     scripts: { build: "vite build" },
-    devDependencies: { "@cloudflare/vite-plugin": "^1.72.0", vite: "^8.4.5", wrangler: "^4.178.0" },
+    devDependencies: { "@cloudflare/vite-plugin": "^1.72.0", vite: "^8.4.5", wrangler: "^4.180.0" },
   },
   files: {
     "vite.config.js":

@@ -23,7 +23,7 @@ export interface Scaffold {
   readonly checks: readonly string[];
 }
 
-const WRANGLER = "wrangler@4.178.0";
+const WRANGLER = "wrangler@4.180.0";
 
 export const SVELTEKIT_SCAFFOLD: Scaffold = {
   generator: {
