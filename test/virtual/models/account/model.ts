@@ -703,7 +703,7 @@ export class Model {
     );
     account.log = account.log.filter((at) => at >= Math.min(...starts));
     if (isSliding(account.version)) {
-      account.requestLimit &&= null;
+      account.requestLimit = account.requestLimit === undefined ? undefined : null;
       account.expiries = account.expiries.filter((until) => until > now);
       this.#period.count = this.#period.own = account.expiries.length;
     }
