@@ -43,6 +43,7 @@ export const NEXT_SCAFFOLD: Scaffold = {
     command: `create-next-app next-login --ts --eslint --app --empty --no-tailwind --no-src-dir --no-agents-md \\
       --no-agent-feedback --use-npm --skip-install --disable-git --yes`,
   },
+  // Next.js 16.5 loads `functions-config-manifest.json` in a way that OpenNext 1.20 does not bundle, so every page fails.
   packages: `next@16.4.6 @opennextjs/cloudflare@1.20.18 ${WRANGLER}`,
   update: "npx --no-install wrangler types --env-interface CloudflareEnv cloudflare-env.d.ts",
   // `next build` checks the types.
@@ -56,6 +57,7 @@ export const NUXT_SCAFFOLD: Scaffold = {
       --no-install --no-gitInit`,
     fallback: "nuxt",
   },
+  // Under Nuxt 4.8, `@nuxt/eslint` 1.17 writes no configuration, so the linter fails even before `init`.
   packages: `nuxt@4.7.1 @nuxt/eslint@1.17.0 eslint@10 typescript@6 vue-tsc@3 ${WRANGLER}`,
   prepare: "npm run postinstall",
   update: "npx --no-install wrangler types",
