@@ -72,7 +72,7 @@ function noteTopUp(account: Account, now: EpochMs): number {
 
   const { amount, spent: before = 0, base = 0 } = topUp;
   const used = countOwnUsage(account, now);
-  const limit = getOwnLimit({ ...account, topUp: undefined }) || topUp.limit;
+  const limit = getOwnLimit({ ...account, topUp: undefined }) || (topUp.limit ?? 0);
   // A top-up was spent last, so it returns first. Under a limit of 0, it pays only for what was granted before.
   const spendable = limit ? Math.min(amount, used - Math.max(limit, before < amount ? base : 0)) : 0;
   const spent = used < base + before ? Math.max(0, used - base) : Math.max(before, spendable);

@@ -30,7 +30,7 @@ export function applyCharge(account: Account, cost: number, now: EpochMs): void 
   const covered = Math.max(0, burst - countClaimedQuota(account, now)) + getCredits();
 
   // Under a limit of 0, a top-up does not pay for new work.
-  account.topUp &&= { ...account.topUp, limit: undefined };
+  account.topUp &&= { ...account.topUp, limit: 0 };
   // A reset forgives the usage of its own millisecond, but not a charge that follows it.
   chargeAccount(account, { at: later(now, account.forgivenUntil), cost }, now, false);
   chargeAvailableCredits(account, now);
