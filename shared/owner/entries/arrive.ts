@@ -5,6 +5,7 @@
 
 import { ALGORITHMS } from "../../algorithms/table.ts";
 import { getCalendarAlignment } from "../../calendar.ts";
+import { FOREVER } from "../../forever.ts";
 import type { ActionByKind } from "../../protocol/commands.ts";
 import { getEntryId } from "../../protocol/entries.ts";
 import { withLimit } from "../../protocol/limit.ts";
@@ -12,7 +13,7 @@ import type { Parcel } from "../../protocol/move.ts";
 import type { RulePolicy } from "../../protocol/policy.ts";
 import { hashVersion } from "../../rules/ids/rule-versions.ts";
 import { sumCosts } from "../../spending.ts";
-import { type EpochMs, later } from "../../time.ts";
+import { type EpochMs, earlier, later } from "../../time.ts";
 import { type Account, getParcel } from "../account.ts";
 import { clearOverage } from "../billing/overage.ts";
 import { getDebt } from "../credits/credits.ts";
@@ -91,8 +92,12 @@ export function arrive(
   if (!counter.isTaken) {
     rearmMarks(account, now, true);
   }
-  const overage = counter.isTaken ? arriving.overage : clearOverage(arriving);
-  account.overage = overage ? [...(account.overage ?? []), ...overage] : account.overage;
+
+  // A refund in a later period of this account must not cancel the overage of a longer window.
+  const overageEnd = isAlike ? FOREVER : getPeriodEnd(account.policy, now);
+  for (const record of (counter.isTaken ? arriving.overage : clearOverage(arriving)) ?? []) {
+    account.overage = [...(account.overage ?? []), { ...record, end: earlier(record.end, overageEnd) }];
+  }
 
   // The rule may have been renamed since this address was last used.
   changeLimit(account, { policy: { ...account.policy, name: parcel.to.policy.name } }, now);
