@@ -6,12 +6,14 @@
  *
  * The period's highest plan has a mark of its own. An upgrade raises only that one, so alternating plans rearm nothing.
  */
+
 import { ALGORITHMS } from "../../algorithms/table.ts";
 import type { QuotaWarning } from "../../protocol/quota-warning.ts";
 import { getCapacity } from "../../rules/bounds/capacity.ts";
 import { sumCosts } from "../../spending.ts";
 import { type EpochMs, earlier, later, soonest } from "../../time.ts";
 import type { Account } from "../account.ts";
+import { getSpentCredits } from "../credits/credits.ts";
 import {
   countUsage,
   getPeriodEnd,
@@ -68,7 +70,9 @@ export function renewMarks(account: Account, now: EpochMs): void {
 
   if (isLowerPlan) {
     // A level above the whole quota of this plan is not meant for it. The request may also just be outdated.
-    marks.lower = Math.min(marks.lower, quota);
+    // Under a limit of 0, the quota is 0 as soon as the last credit is spent.
+    const spentCredits = account.credits ? getSpentCredits(account.credits) : 0;
+    marks.lower = Math.min(marks.lower, Math.max(quota, spentCredits));
   } else {
     // An anchor or the end of an override can shorten the period.
     marks.until = earlier(marks.until, period.until);

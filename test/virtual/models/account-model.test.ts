@@ -32,8 +32,8 @@ const DURATION_SHAPES: readonly Shape[] = [
 
 /** Each of these seeds reaches a state that few others do. */
 const RARE_SEEDS = {
-  unchanged: [],
-  changed: [10505, 11276, 11864, 11885, 12282],
+  unchanged: [12605],
+  changed: [10505, 11276, 11864, 11885, 12282, 12572],
   plans: [11023, 11070, 11249, 11351, 11455, 11489, 11622, 11909],
   sums: [11176],
 };

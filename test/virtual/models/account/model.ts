@@ -278,7 +278,8 @@ export class Model {
     const { used, limit } = this.#measure();
     const quota = isSliding(version) ? this.#getQuota() : limit;
     const left = Math.max(0, quota - used);
-    return { left, quota: left === 0 && this.#getLimit() === 0 ? 0 : quota };
+    const { count, own } = this.#period;
+    return { left, quota: left === 0 && this.#getLimit() === 0 ? count - own : quota };
   }
 
   #warnRemaining(step: Step, { success, served, duplicate }: Expectation): Expectation {
