@@ -3,7 +3,7 @@
 /** The limits that `npm run bundle` enforces, with room for ordinary changes. */
 export const GZIP_KIB_MAX = {
   init: { minified: 230, default: 291 },
-  separate: { minified: 166, default: 207 },
+  separate: { minified: 165, default: 206 },
   dashboard: { minified: 419, default: 501 },
   client: 11,
   proxy: 298,
