@@ -153,8 +153,8 @@ function pack(account: Account, takesReservations: boolean, now: EpochMs): Accou
 
   const empty = new Account({ rule: account.policy, key: account.key });
   const moving = Object.assign(empty, pickFields(account, "counter", "merged"), { leases: new LeaseTable() });
-  // The account expires as long after its last request as it would have here.
-  moving.commandedAt = getUsedAt(account);
+  // The account expires as long after its last request or claim as it would have here.
+  moving.commandedAt = later(getUsedAt(account), earlier(account.announced.claimedUntil, now));
   account.overage = undefined;
   if (takesReservations) {
     const { queue } = account.leases;
