@@ -56,14 +56,14 @@ export function checkCost(
     const mayBeHigher =
       mayOwnerKnowMore(clients, limits, slot) ||
       lease.blocks.allowanceSuspendedUntil > now ||
-      (limits.mayHaveTopUp && !lease.blocks.isFresh(now));
+      (limits.confirmsTooLarge && !lease.blocks.isFresh(now));
     const mayFit = cost <= limits.capacity || (mayBeHigher && cost <= getMaxLimit(rule, rule.window));
     const verdict = mayFit ? lease.check(cost, floor, now) : "denied";
     return verdict === "needs-owner" && isQueueSaturated(client, now) ? "denied" : verdict;
   }
 
   if (cost > limits.capacity) {
-    const mayBeHigher = mayOwnerKnowMore(clients, limits, slot) || limits.mayHaveTopUp;
+    const mayBeHigher = mayOwnerKnowMore(clients, limits, slot) || limits.confirmsTooLarge;
     return mayBeHigher && cost <= getMaxLimit(rule, rule.window) ? "needs-owner" : "denied";
   }
 

@@ -163,10 +163,14 @@ export class LocalLimits {
   /**
    * True if a client may have a top-up that no announcement has reported, so the owner has to confirm that a
    * cost is too large. An isolate keeps no announcement about an unknown client, and a hub forgets it when it restarts.
-   * Under a limit of 0, only a top-up from another window can be spent, because it becomes credits.
+   *
+   * Under a limit of 0, only a top-up from another window can be spent, because it becomes credits. The owner also has to
+   * see such a request to warn that the client's credits have expired.
    */
-  get mayHaveTopUp(): boolean {
-    return (this.limit > 0 || this.rule.windows !== undefined) && this.algorithm.hasFixedWindows;
+  get confirmsTooLarge(): boolean {
+    const { windows, warnAt, warnRemaining } = this.rule;
+    const confirmsZero = (windows ?? warnAt ?? warnRemaining) !== undefined;
+    return (this.limit > 0 || confirmsZero) && this.algorithm.hasFixedWindows;
   }
 
   /**

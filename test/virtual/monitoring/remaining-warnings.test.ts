@@ -208,6 +208,14 @@ it("takes no suspension, ban or set count for a fall", async () => {
   expect(await takeWarnings()).toEqual([]);
 });
 
+it("warns about a prepaid customer's expired credits at the first rejection", async () => {
+  await buy(500, { plan: "prepaid", expiresAt: getSite().now + DAY });
+  await advance(10 * DAY);
+  const { limiter } = getSite().startIsolate("ORD");
+  expect(await limiter.limit("api", "acme", { plan: "prepaid" })).toMatchObject({ success: false });
+  expect(await takeWarnings()).toEqual([0]);
+});
+
 it("warns about expired credits at the next request", async () => {
   await buy(500, { plan: "small", expiresAt: new Date(getSite().now + DAY) });
   await advance(2 * DAY);
