@@ -28,7 +28,7 @@ import { chargeAccount, rechargeDebt } from "../quota/charges.ts";
 import { alignChargeTime } from "../quota/first-request-window.ts";
 import { getDroppedCredits } from "../quota/plan-window.ts";
 import { countUsage, getPeriodEnd, getQuota, getUsedQuota } from "../quota/quota.ts";
-import { keepWarned, rearmWarnings } from "../quota/warning.ts";
+import { rearmWarnings } from "../quota/warning.ts";
 import { recordIdempotencyKey } from "./idempotency.ts";
 
 export const isRefund = ({ type }: Adjustment): boolean => type.startsWith("refund");
@@ -236,9 +236,7 @@ export function applyRefund(
       refundUsageAt(account.slots, { at, cost: logged }, getQuota(account), now);
     }
   };
-  keepWarned(account, () =>
-    refundCredits(account, { at, cost: cost - droppedOverage }, lowerLog, now, overage - droppedOverage),
-  );
+  refundCredits(account, { at, cost: cost - droppedOverage }, lowerLog, now, overage - droppedOverage);
   const rest = countUsage(account, [], now);
   account.carried &&= { ...account.carried, amount: Math.min(account.carried.amount, rest) };
 

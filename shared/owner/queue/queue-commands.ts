@@ -40,7 +40,7 @@ import {
   getUsedQuota,
   SLOT_RETRY_DELAY,
 } from "../quota/quota.ts";
-import { keepWarned, noteAllowedCost } from "../quota/warning.ts";
+import { noteAllowedCost } from "../quota/warning.ts";
 import { findChargeEntry, reduceCharge, takeExpiredSlot } from "./expired-slots.ts";
 import { getChargeTime, QUEUE_SLOTS_MAX, type QueueSlot } from "./slot-queue.ts";
 
@@ -331,7 +331,7 @@ function settleLate(account: Account, ticket: string, cost: number, now: EpochMs
     const returned = Math.min(refund.cost, creditsMax);
     const logged = refund.cost - getDroppedCredits(account, { ...refund, cost: returned });
     const lowerLog = (): void => reduceCharge(account, refund.at, logged);
-    keepWarned(account, () => refundCredits(account, refund, lowerLog, now, refund.cost - returned));
+    refundCredits(account, refund, lowerLog, now, refund.cost - returned);
   }
 
   // A top-up that has ended gets nothing back, but has not paid for more than the cost either.

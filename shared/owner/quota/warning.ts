@@ -6,6 +6,7 @@
  *
  * Under a limit of 0, the levels refer to the credits since the last purchase, and each is announced once for it.
  */
+
 import type { RulePolicy } from "../../protocol/policy.ts";
 import type { QuotaWarning } from "../../protocol/quota-warning.ts";
 import { getCapacity } from "../../rules/bounds/capacity.ts";
@@ -16,6 +17,7 @@ import { getBalance } from "../credits/credits.ts";
 import { addHeldCredits } from "../credits/holds.ts";
 import type { Credits } from "../credits/state.ts";
 import { getAlgorithm } from "./algorithms.ts";
+import { getBaseQuota } from "./period-quota.ts";
 import { getOwnLimit, getPeriodEnd, getQuota, isSuspended, omitCharges } from "./quota.ts";
 import { takeRemainingWarnings } from "./remaining-warning.ts";
 
@@ -66,9 +68,12 @@ function setWarned(account: Account, warned: readonly WarnedLevel[]): void {
 /**
  * True if a higher limit has put the client below a level that was announced. The record stays until the level is
  * announced under that limit, so that requests with alternating plans cause no further warnings.
+ * @param base the limit without purchases. Returned credits and overage also raise the whole limit, but are no such reason.
  */
-const isOutgrown = ({ level, used, limit: formerLimit }: WarnedLevel, { limit }: Usage): boolean =>
-  limit > formerLimit && !hasReached(level, { used, limit });
+const isOutgrown = (record: WarnedLevel, { limit }: Usage, base: number): boolean =>
+  base > (record.base ?? 0) &&
+  limit > record.limit &&
+  !hasReached(record.level, { used: record.used, limit });
 
 /** Call this after a command has added quota or replaced the count. The levels above the usage can be announced again. */
 export function rearmWarnings(account: Account, now: EpochMs): void {
@@ -79,14 +84,6 @@ export function rearmWarnings(account: Account, now: EpochMs): void {
   const usage = measureUsage(account, [], now);
   const reached = warned.filter(({ level }) => hasReached(level, usage));
   setWarned(account, reached);
-}
-
-/** Makes a change that may return credits. The higher limit is no reason to announce a level again. */
-export function keepWarned(account: Account, change: () => void): void {
-  const before = getQuota(account).limit;
-  change();
-  const added = Math.max(0, getQuota(account).limit - before);
-  account.warned = account.warned?.map((record) => ({ ...record, limit: record.limit + added }));
 }
 
 /** True if a cost was rejected because the quota is used up, and not because it is reserved or the cost is unusually large. */
@@ -129,8 +126,11 @@ function takeFractionWarnings(
   const prepaid = getOwnLimit(account) === 0 && !isSuspended(account) && account.credits;
   const usage = prepaid ? measureCredits(account, prepaid, open, now) : measureUsage(account, open, now);
   const { used, limit } = usage;
+  const base = getCapacity(getBaseQuota(account));
   const warned = listWarned(account, now).map((record) =>
-    isOutgrown(record, usage) ? record : { ...record, used, limit: Math.max(limit, record.limit) },
+    isOutgrown(record, usage, base)
+      ? record
+      : { ...record, used, limit: Math.max(limit, record.limit), base: Math.max(base, record.base ?? 0) },
   );
 
   // A count that was set above a level sends no warning. This is checked here, because the client's plan may have been
@@ -141,7 +141,7 @@ function takeFractionWarnings(
       return level > (prepaid.warned ?? 0);
     }
     const record = warned.find((other) => other.level === level);
-    const isNew = record === undefined || isOutgrown(record, usage);
+    const isNew = record === undefined || isOutgrown(record, usage, base);
     return isNew && !hasReached(level, { used: setAmount, limit });
   });
   const due = armed.filter(
@@ -161,7 +161,7 @@ function takeFractionWarnings(
     const until = getPeriodEnd(policy, now);
     setWarned(account, [
       ...warned.filter(({ level }) => !due.includes(level)),
-      ...due.map((level) => ({ level, until, used, limit })),
+      ...due.map((level) => ({ level, until, used, limit, base })),
     ]);
   }
   return due.map((level) => ({
