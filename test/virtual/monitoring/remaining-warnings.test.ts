@@ -211,8 +211,7 @@ it("takes no suspension, ban or set count for a fall", async () => {
 it("warns about a prepaid customer's expired credits at the first rejection", async () => {
   await buy(500, { plan: "prepaid", expiresAt: getSite().now + DAY });
   await advance(10 * DAY);
-  const { limiter } = getSite().startIsolate("ORD");
-  expect(await limiter.limit("api", "acme", { plan: "prepaid" })).toMatchObject({ success: false });
+  expect(await at("ORD").code("limit", "api", "acme", { plan: "prepaid" })).toMatchObject({ success: false });
   expect(await takeWarnings()).toEqual([0]);
 });
 
