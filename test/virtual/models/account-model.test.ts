@@ -33,7 +33,7 @@ const DURATION_SHAPES: readonly Shape[] = [
 /** Each of these seeds reaches a state that few others do. */
 const RARE_SEEDS = {
   unchanged: [12605],
-  changed: [10505, 11276, 11864, 11885, 12282, 12572],
+  changed: [10505, 11276, 11864, 11885, 12282, 12572, 12876],
   plans: [11023, 11070, 11249, 11351, 11455, 11489, 11622, 11909, 12702],
   sums: [11176],
 };

@@ -75,6 +75,8 @@ interface Reservation {
   readonly at: number;
   readonly until: number;
   readonly credits: Credits;
+  /** The limit of its plan. */
+  readonly limit: number;
   period: Period;
   isExpired: boolean;
   /** What purchases have paid for it when it expired. */
@@ -995,6 +997,7 @@ export class Model {
         at: account.now,
         until,
         credits,
+        limit: planLimit,
         period: this.#period,
         isExpired: false,
         prepaid: 0,
@@ -1015,7 +1018,10 @@ export class Model {
     const { planLimit, override } = this.#account;
     const isKnown = period === this.#period && (planLimit ?? override) !== undefined && override?.limit !== 0;
     const free = credits.length > 0 && isKnown ? this.#getFreeQuota() : 0;
-    const price = Math.max(0, cost - (reservation.cost - credits.length) - free);
+    // So does the new counter's quota after an edit.
+    const isEdited = period === this.#account.periods.at(-2) && this.#period.editedStart !== undefined;
+    const renewed = isEdited && credits.length > 0 ? this.#getQuota(planLimit ?? reservation.limit) : 0;
+    const price = Math.max(0, cost - Math.max(renewed, reservation.cost - credits.length + free));
     Object.assign(reservation, { isExpired: true, period });
     this.#count(period, cost - price, credits.slice(0, price));
     this.#deposit(credits.slice(price));
