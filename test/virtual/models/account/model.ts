@@ -1048,7 +1048,9 @@ export class Model {
       const returnable =
         period === this.#period ? Math.max(reservation.credits.length, period.count - period.own) : Infinity;
       const kept = period.paid.splice(0, Math.max(0, period.paid.length - returnable));
-      this.#lower(period, reservation.isRefunded ? 0 : unused);
+      // A refund takes the newest usage, so it may have cancelled a part of the reservation's cost.
+      const counted = this.#hasPlanWindows ? account.log.filter((at) => at >= today.start).length : unused;
+      this.#lower(period, reservation.isRefunded ? 0 : Math.min(unused, counted));
       period.paid.unshift(...kept);
       const returned = prepaid - account.invoice.prepaid;
       account.invoice.prepaid += Math.min(reservation.prepaid, cost + returned);
