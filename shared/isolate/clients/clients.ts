@@ -34,8 +34,8 @@ import { ClientTable, LINKS_MAX, type TableSize } from "./client-table.ts";
 import { LocalLimits } from "./local-limits.ts";
 
 /**
- * The maximum number of records per isolate, for keys claimed here or elsewhere. They take under 16 MB with 20 recent
- * requests each, and about 23 MB with full histories (RECENT_SLOTS). Beyond the maximum, a record without waiting
+ * The maximum number of records per isolate, for keys claimed here or elsewhere. They take about 16 MB with 20 recent
+ * requests each, and about 27 MB with full histories (RECENT_SLOTS). Beyond the maximum, a record without waiting
  * requests is evicted, and its key needs a lease request when it returns.
  */
 export const HOT_KEYS_MAX = 6_144;
