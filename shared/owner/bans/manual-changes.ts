@@ -7,7 +7,7 @@ import type { Account } from "../account.ts";
 import { clearUsage } from "../commands/adjustments.ts";
 import { forgetAnchor } from "../quota/anchor.ts";
 import { changeLimit } from "../quota/plan-window.ts";
-import { getOverLimitUntil, getQuota, getUsedQuota, recordFormerLimit } from "../quota/quota.ts";
+import { countUsage, getOverLimitUntil, getQuota, getUsedQuota, recordFormerLimit } from "../quota/quota.ts";
 import { rearmMarks } from "../quota/remaining-warning.ts";
 import { rearmWarnings } from "../quota/warning.ts";
 
@@ -90,12 +90,17 @@ export function applyOverride(account: Account, action: ActionByKind<"override">
     return;
   }
   const { kind: _, ...requested } = action;
-  const before = getQuota(account).limit;
+  const [before, usedBefore] = [getQuota(account).limit, countUsage(account, [], now)];
   recordFormerLimit(account, now);
   changeLimit(account, { override: requested.limit === null ? undefined : requested }, now);
+
   // The automatic ban was for exceeding a limit that no longer applies.
-  if (getQuota(account).limit > before) {
+  const added = getQuota(account).limit - before;
+  if (added > 0) {
     account.autoBan = undefined;
+  }
+  // If plans have different windows, an override also changes which usage counts.
+  if (added > countUsage(account, [], now) - usedBefore) {
     rearmWarnings(account, now);
     rearmMarks(account, now);
   }
