@@ -61,6 +61,8 @@ interface Period extends Span {
   paidAt?: number;
   /** The start of its last window, if that is before its own. */
   windowStart?: number;
+  /** The part of `clearedOverage` whose window began before the current one, and when. */
+  earlierOverage?: { readonly start: number; amount: number };
   /** If an edit has begun the period, the start of the new rule's window. */
   editedStart?: number;
   /** The limit with top-ups, as of the last step in the period. */
@@ -526,6 +528,11 @@ export class Model {
       account.refundsUntil = 0;
     } else if (clearedOverage > 0) {
       account.refundsUntil = Math.min(account.refundsUntil, period.end, end);
+    }
+
+    const leftStart = period.windowStart ?? period.start;
+    if (period.overage > 0 && leftStart < start) {
+      period.earlierOverage = { start: leftStart, amount: period.overage };
     }
 
     const count = account.log.filter((at) => at >= start).length;
@@ -1191,8 +1198,16 @@ export class Model {
 
   /** The charge may still count in a longer window. */
   #refundEarlierWindow(period: Period | undefined, cost: number, at: number): number {
-    const { version, now } = this.#account;
-    const undone = period === undefined ? 0 : this.#lower(period, cost, true);
+    const { version, invoice, now } = this.#account;
+    const { earlierOverage, clearedOverage } = this.#period;
+    let undone = 0;
+    if (earlierOverage !== undefined && at >= earlierOverage.start) {
+      undone = Math.min(cost, earlierOverage.amount, clearedOverage);
+      earlierOverage.amount -= undone;
+      this.#period.clearedOverage -= undone;
+      invoice.overage -= undone;
+    }
+    undone += period === undefined ? 0 : this.#lower(period, cost - undone, true);
     if (listWindows(version.shape).some((window) => this.#getWindow(version, at, window).end > now)) {
       this.#unlogCharge(cost - undone, at);
     }
