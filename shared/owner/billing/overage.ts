@@ -26,6 +26,9 @@ export const countClaimedQuota = (account: Account, now: EpochMs): number =>
 export const clearOverage = ({ overage }: Account): Account["overage"] =>
   overage?.map((record) => ({ ...record, isCleared: true }));
 
+const listRefundable = ({ overage = [] }: Account, now: EpochMs): Overage[] =>
+  overage.filter(({ end }) => after(end, CREDIT_REFUND_TTL) > now);
+
 /** Returns the overage that the counter includes. */
 function findCounted({ overage }: Account, now: EpochMs): Overage | undefined {
   const last = overage?.at(-1);
@@ -33,13 +36,13 @@ function findCounted({ overage }: Account, now: EpochMs): Overage | undefined {
 }
 
 export function addOverage(account: Account, amount: number, now: EpochMs): void {
-  const { policy, overage = [] } = account;
+  const { policy } = account;
   const counted = findCounted(account, now);
   const end = getPeriodEnd(policy, now);
   const start = counted?.start ?? epochMs(end - getAlignmentAt(policy, now).lengthMs);
   const added = { start, end, amount: amount + (counted?.amount ?? 0) };
 
-  const kept = overage.filter((other) => other !== counted && after(other.end, CREDIT_REFUND_TTL) > now);
+  const kept = listRefundable(account, now).filter((other) => other !== counted);
   account.overage = [...kept, added].slice(-PERIODS_MAX);
   addFigures(account, 0, 0, amount);
 }
@@ -58,7 +61,9 @@ export function cancelOverage(
   now: EpochMs,
 ): [total: number, cleared: number] {
   let [cancelled, cleared] = [0, 0];
-  for (const record of account.overage?.filter((one) => contains(one, at)).reverse() ?? []) {
+  for (const record of listRefundable(account, now)
+    .filter((one) => contains(one, at))
+    .reverse()) {
     const amount = Math.min(record.amount, cost - cancelled);
     if (account.topUp?.base !== undefined && record === findCounted(account, now)) {
       account.topUp = { ...account.topUp, base: Math.max(0, account.topUp.base - amount) };
