@@ -1193,6 +1193,13 @@ export class Model {
     assume(!next || !hasPayments(next) || (next === current && cost <= (period as Period).paid.length));
     assume(!period?.isSliding || !hasPayments(period));
     assume(at < start || (current.count === 0 && !hasPayments(current)));
+    if (period !== undefined && next === current && current.paid.length > 0) {
+      // The period goes on after the edit, so the credits that were spent last return.
+      const all = [...period.paid, ...current.paid];
+      const returned = all.splice(all.length - Math.max(0, cost - period.clearedOverage));
+      current.paid = all.splice(all.length - current.paid.length);
+      period.paid = [...all, ...returned];
+    }
     return period === undefined ? 0 : this.#lower(period, cost, true);
   }
 
