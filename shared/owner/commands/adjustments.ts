@@ -26,7 +26,7 @@ import { getLastUsableAt, type LeaseRecord } from "../leases/leases.ts";
 import { getAlgorithm, refundUsage, refundUsageAt } from "../quota/algorithms.ts";
 import { chargeAccount, rechargeDebt } from "../quota/charges.ts";
 import { alignChargeTime } from "../quota/first-request-window.ts";
-import { getDroppedCredits } from "../quota/plan-window.ts";
+import { getDroppedCredits, getNewestUsage } from "../quota/plan-window.ts";
 import { countUsage, getPeriodEnd, getQuota, getUsedQuota } from "../quota/quota.ts";
 import { rearmWarnings } from "../quota/warning.ts";
 import { recordIdempotencyKey } from "./idempotency.ts";
@@ -186,6 +186,7 @@ export function hasOnlySetCount(account: Account, count: number, now: EpochMs): 
 
 /** Forgets all usage up to now, including the usage that isolates have not reported yet. Their leases stay valid. */
 export function clearUsage(account: Account, now: EpochMs): void {
+  const droppedAt = account.policy.windows && getNewestUsage(account.slots, now);
   account.slots.length = 0;
   account.topUp &&= { ...account.topUp, spent: 0, base: 0 };
   account.overage = clearOverage(account);
@@ -197,7 +198,7 @@ export function clearUsage(account: Account, now: EpochMs): void {
     record.granted = undefined;
     record.charges = record.charges.map((charge) => ({ ...charge, at: NEVER }));
   }
-  acceptCounter(account, true);
+  acceptCounter(account, true, droppedAt);
 }
 
 /** Without `chargedAt`, the refund applies to the newest usage. */
@@ -248,6 +249,11 @@ export function applyRefund(
     refundable ?? (mayHaveExpired ? cost : 0),
   );
   addFigures(account, Math.min(cost, refunded), 0, 0);
+
+  // The credits of an earlier period pay a debt, as a purchase would.
+  if (!isCurrent && hasFixedWindows) {
+    rechargeDebt(account, now);
+  }
 }
 
 /**

@@ -128,6 +128,9 @@ function addToHolds(account: Account, amount: number, until: EpochMs): number {
   return held;
 }
 
+export const getNewestUsage = (slots: readonly Spending[], now: EpochMs): EpochMs =>
+  earlier(slots.at(-1)?.at ?? now, now);
+
 /**
  * Makes the active window the current period of the credits. What they have paid for before its start stays in a period
  * of its own, so that a refund still finds it.
@@ -148,9 +151,7 @@ function moveCreditPeriod(account: Account, slots: readonly Spending[], now: Epo
   const [older, paid] = splitLots(period.paid, Math.max(0, sumLots(period.paid) - recentCost));
   const before = older.length > 0 ? [{ ...period, end: start, paid: older, noted: sumLots(older) }] : [];
 
-  const noted = period.noted && period.noted - sumLots(older);
-  const droppedAt = spent > 0 ? earlier(slots.at(-1)?.at ?? now, now) : period.droppedAt;
-  const current = { ...period, start, end, paid, noted, droppedAt };
+  const current = { ...period, start, end, paid, noted: period.noted && period.noted - sumLots(older) };
   account.credits = { ...credits, periods: [...credits.periods.slice(0, -1), ...before, current] };
-  acceptCounter(account, true);
+  acceptCounter(account, true, getNewestUsage(slots, now));
 }

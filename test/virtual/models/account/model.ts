@@ -1244,6 +1244,9 @@ export class Model {
       assume(this.#isSure);
       assume(step.chargedAt === undefined || step.anchor !== undefined || !this.#hasAnchor);
       this.#recordRefund(step.cost, step.chargedAt, this.#refund(step.cost, step.chargedAt));
+      if (this.#spendable.length > 0) {
+        this.#payDebt();
+      }
       const limit = this.#readLimit(step);
       const view = limit === undefined ? this : this.#viewIn(readWindow(step, account.version.shape));
       return { ...view.#describe(limit), duplicate: false };
