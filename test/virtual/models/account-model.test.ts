@@ -32,8 +32,8 @@ const DURATION_SHAPES: readonly Shape[] = [
 
 /** Each of these seeds reaches a state that few others do. */
 const RARE_SEEDS = {
-  unchanged: [12605, 13724, 14036],
-  changed: [10505, 11276, 11864, 11885, 12282, 12572, 12876, 13744],
+  unchanged: [12605, 13724, 14036, 14081],
+  changed: [10505, 11276, 11864, 11885, 12282, 12572, 12876, 13744, 14081],
   plans: [11023, 11070, 11249, 11351, 11455, 11489, 11622, 11909, 12702, 13009, 13207, 13212, 13271, 13972],
   sums: [11176],
 };

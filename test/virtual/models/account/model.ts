@@ -42,6 +42,8 @@ interface Period extends Span {
   end: number;
   /** True if an edit has moved its end. */
   isCut?: true;
+  /** The end of its window under that edit, if the counter lasts longer. Refunds are possible for 90 days after it. */
+  windowEnd?: number;
   isSliding?: boolean;
   /** The counter. */
   count: number;
@@ -244,7 +246,7 @@ export class Model {
     const before = { limit: account.planLimit, override: account.override };
     this.#before = this.#measureLeft();
     const expectation = this.#call(step);
-    if (account.planLimit !== undefined) {
+    if ((account.planLimit ?? account.override) !== undefined) {
       this.#period.quota = this.#getQuota();
       this.#period.limit = this.#period.topUp > 0 ? account.planLimit || this.#period.limit : 0;
     }
@@ -787,7 +789,7 @@ export class Model {
           start: Math.min(window.end, period.end),
           end: hasRest ? end + 2 * length : end,
         });
-        Object.assign(period, { end, isCut: true });
+        Object.assign(period, { end, windowEnd: window.end, isCut: true });
       }
       // Under another time zone, a billing day keeps its local time until the period ends.
       if (this.#hasAnchor && version.shape.time_zone !== deployed.shape.time_zone) {
@@ -1083,7 +1085,7 @@ export class Model {
   #lower(period: Period, cost: number, cancelsOverage = false, chargedAt = this.#account.now): number {
     const { invoice, log, now } = this.#account;
     const { count, own } = period;
-    const isRefundable = now < period.end + 90 * DAY;
+    const isRefundable = now < (period.windowEnd ?? period.end) + 90 * DAY;
     const counted = cancelsOverage && isRefundable ? Math.min(cost, period.overage) : 0;
     const cleared = cancelsOverage && isRefundable ? Math.min(cost - counted, period.clearedOverage) : 0;
     period.overage -= counted;
