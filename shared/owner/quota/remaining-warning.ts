@@ -62,7 +62,9 @@ export function renewMarks(account: Account, now: EpochMs): void {
   const isLowerPlan = period.limit < marks.limit;
   const isNewPeriod = getPeriodEnd(policy, marks.at) <= now && (isLowerPlan || policy.windows === undefined);
   if (isNewPeriod) {
-    marks.lower = Math.max(marks.lower, remaining);
+    // If the highest plan has begun this same period, a downgrade is a fall from its mark.
+    const sharesPeriod = isLowerPlan && period.until === marks.until;
+    marks.lower = Math.max(marks.lower, remaining, sharesPeriod ? marks.top : 0);
     marks.sent = keepReached(marks.sent, remaining);
     // Under other algorithms, quota returns gradually. Levels are rearmed from one window after the last warning on.
     marks.at = ALGORITHMS[policy.algorithm].hasFixedWindows ? now : marks.at;
