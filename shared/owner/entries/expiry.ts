@@ -6,9 +6,9 @@ import { pickFields } from "./fields.ts";
 
 /** Empties an account whose row would have been deleted without its notes. */
 export function expireBehindNotes(account: Account, init: AccountInit, now: EpochMs): void {
-  const hasNotes = (account.notes ?? account.transfers) !== undefined && account.away === undefined;
+  const { notes, transfers, away } = account;
+  const hasNotes = (notes ?? transfers) !== undefined && away === undefined;
   if (hasNotes && getAccountExpiry({ ...account, notes: undefined, transfers: undefined }, now) <= now) {
-    const empty = pickFields(new Account(init), "counter");
-    Object.assign(account, empty, { policy: init.rule, lastRequest: undefined });
+    Object.assign(account, pickFields(new Account(init), "counter", "merged"), { notes, transfers });
   }
 }
