@@ -259,6 +259,15 @@ describe("with plans that have their own windows", () => {
     expect(await takeWarnings()).toEqual([100]);
   });
 
+  it("warns about a downgrade in a month that a higher plan has begun", async () => {
+    await spend(1_900, "pro");
+    expect(await takeWarnings()).toEqual([100]);
+    await advance(31 * DAY);
+    await spend(950, "pro");
+    await spend(1);
+    expect(await takeWarnings()).toEqual([49]);
+  });
+
   it("sends no such level after a lasting downgrade either", async () => {
     await spend(300, "pro");
     for (const days of [1, 31]) {
