@@ -1195,7 +1195,8 @@ export class Model {
     assume(!next || !hasPayments(next) || (next === current && cost <= (period as Period).paid.length));
     assume(!period?.isSliding || !hasPayments(period));
     assume(at < start || (current.count === 0 && !hasPayments(current)));
-    if (period !== undefined && next === current && current.paid.length > 0) {
+    const isJoined = next === current && current.editedStart !== undefined;
+    if (period !== undefined && isJoined && current.paid.length > 0) {
       // The period goes on after the edit, so the credits that were spent last return.
       const all = [...period.paid, ...current.paid];
       const returned = all.splice(all.length - Math.max(0, cost - period.clearedOverage));
