@@ -2,9 +2,9 @@
 
 /** The limits that `npm run bundle` enforces, with room for ordinary changes. */
 export const GZIP_KIB_MAX = {
-  init: { minified: 230, default: 291 },
-  separate: { minified: 165, default: 206 },
-  dashboard: { minified: 419, default: 501 },
+  init: { minified: 240, default: 303 },
+  separate: { minified: 175, default: 218 },
+  dashboard: { minified: 430, default: 514 },
   client: 11,
-  proxy: 298,
+  proxy: 308,
 } as const;

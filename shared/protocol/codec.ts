@@ -19,7 +19,7 @@ export type Decoded<T> =
 
 /**
  * Writes plain MessagePack without msgpackr's extensions, so that any MessagePack library can read it. An undefined field is
- * omitted, and any other undefined value becomes nil. The build drops what these options leave unused (`scripts/msgpackr.ts`).
+ * omitted, and any other undefined value becomes nil.
  */
 const OPTIONS = { useRecords: false, skipValues: [undefined], encodeUndefinedAsNil: true };
 const unpackr = new Unpackr(OPTIONS);
