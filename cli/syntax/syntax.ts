@@ -59,6 +59,10 @@ export function unwrap(path: NodePath): NodePath {
 export const includeWrappers = (path: NodePath): NodePath =>
   path.parent !== undefined && WRAPPER.test(path.parent.node.type) ? includeWrappers(path.parent) : path;
 
+/** Returns the function that contains a node, or else its module. */
+export const findFunction = (path: NodePath): NodePath =>
+  path.parent === undefined || "params" in path.node ? path : findFunction(path.parent);
+
 /** Returns the names that a parameter or a destructuring pattern declares. */
 export function listBoundNames(pattern: NodePath): readonly string[] {
   if (pattern.node.type === "Identifier") {
