@@ -26,8 +26,10 @@ export interface ScriptCommand {
 const TOKEN = /"([^"]*)"|'([^']*)'|[&|;()]|--?[\w-]+(?==)|[^\s"'&|;()=][^\s"'&|;()]*/g;
 const SEPARATOR = /^[&|;()]$/;
 const WRANGLER = /(?:^|\/)wrangler(?:@\S+)?$/;
+/** The words that may precede a program, as in `pnpm exec wrangler`. */
+const LAUNCHER = /^(?:npx|pnpm|yarn|bunx?|exec|--[\w-]+)$/;
 /** The flags whose value could be mistaken for a subcommand or a module. */
-const VALUE_FLAG = /^(?:-[ce]|--(?:config|env|env-file|cwd|profile|name|outfile|message|tag))$/;
+const VALUE_FLAG = /^(?:-[ce]|--(?:config|env|env-file|cwd|profile|name|outfile|message|tag|env-interface))$/;
 /** The values of `--var`, `--define` and `--alias` have a colon. */
 const MODULE = /^[^:]+\.[cm]?[jt]sx?$/;
 
@@ -71,7 +73,15 @@ export function listScriptCommands(folder: string): readonly ScriptCommand[] {
   });
 }
 
-function parseCommand(script: string, words: readonly Word[], folder: string): ScriptCommand | undefined {
+interface WranglerArguments extends Pick<ScriptCommand, "cwd" | "configs"> {
+  readonly args: readonly Word[];
+  /** The subcommand, and the other arguments that are neither flags nor their values. */
+  readonly operands: readonly Word[];
+  getValues(...flags: string[]): readonly string[];
+}
+
+/** A command of another program has no arguments. */
+function readArguments(words: readonly Word[], folder: string): WranglerArguments {
   const programAt = words.findIndex(({ text }) => WRANGLER.test(text));
   const args = programAt === -1 ? [] : words.slice(programAt + 1);
   const getPrevious = (index: number): string => args[index - 1]?.text ?? "";
@@ -80,13 +90,20 @@ function parseCommand(script: string, words: readonly Word[], folder: string): S
   const operands = args.filter(
     ({ text }, index) => !text.startsWith("-") && !VALUE_FLAG.test(getPrevious(index)),
   );
+
+  const cwd = resolve(folder, ...getValues("--cwd"));
+  const configs = getValues("-c", "--config").map((file) => resolve(cwd, file));
+  return { args, operands, getValues, cwd, configs };
+}
+
+function parseCommand(script: string, words: readonly Word[], folder: string): ScriptCommand | undefined {
+  const { args, operands, getValues, cwd, configs } = readArguments(words, folder);
   const [first, second] = operands.map(({ text }) => text);
   const deploys = first === "deploy" || (first === "versions" && second === "upload");
   // With this flag, Wrangler reads the configuration of cf.
   if ((!deploys && first !== "dev") || args.some(({ text }) => text.endsWith("-new-config"))) {
     return undefined;
   }
-  const cwd = resolve(folder, ...getValues("--cwd"));
   const main = operands.find(({ text }) => MODULE.test(text));
   const variable = words.find(({ text }) => text.startsWith("CLOUDFLARE_ENV="));
   const isDryRun = args.some(({ text }) => text === "--dry-run");
@@ -94,7 +111,7 @@ function parseCommand(script: string, words: readonly Word[], folder: string): S
     script,
     action: isDryRun ? "dry-run" : deploys ? "deploy" : "dev",
     cwd,
-    configs: getValues("-c", "--config").map((file) => resolve(cwd, file)),
+    configs,
     env: (getValues("-e", "--env")[0] ?? variable?.text.split("=")[1]) || undefined,
     workerName: getValues("--name")[0],
     main: main && { ...main, path: resolve(cwd, main.text) },
@@ -103,9 +120,35 @@ function parseCommand(script: string, words: readonly Word[], folder: string): S
 
 /** Lists the commands whose first Worker has this configuration. */
 export function listOwnCommands(file: string): readonly ScriptCommand[] {
-  return listScriptCommands(findScriptsFolder(file)).filter(
-    ({ configs, cwd }) => (configs[0] ?? findWranglerConfig(cwd)) === resolve(file),
-  );
+  return listScriptCommands(findScriptsFolder(file)).filter((command) => usesConfig(command, file));
+}
+
+const usesConfig = ({ configs, cwd }: Pick<ScriptCommand, "cwd" | "configs">, file: string): boolean =>
+  (configs[0] ?? findWranglerConfig(cwd)) === resolve(file);
+
+export const TYPES_FILE = "worker-configuration.d.ts";
+
+/**
+ * Returns the name of a script that does nothing but generate the types of this configuration.
+ * @param output the file that the script must write, if that matters
+ */
+export function findTypesScript(file: string, output?: string): string | undefined {
+  const folder = findScriptsFolder(file);
+  const { scripts } = readManifest(folder);
+
+  return Object.keys(scripts).find((script) => {
+    const words = splitWords(String(scripts[script]));
+    const command = readArguments(words, folder);
+    const [subcommand, path = TYPES_FILE] = command.operands.map(({ text }) => text);
+
+    const runsOnlyWrangler =
+      WRANGLER.test(words.find(({ text }) => !LAUNCHER.test(text))?.text ?? "") &&
+      !words.some(({ text }) => SEPARATOR.test(text)) &&
+      !(`pre${script}` in scripts || `post${script}` in scripts);
+    const writesTypes = subcommand === "types" && !words.some(({ text }) => text === "--check");
+    const hasOutput = output === undefined || resolve(command.cwd, path) === resolve(output);
+    return runsOnlyWrangler && writesTypes && hasOutput && usesConfig(command, file);
+  });
 }
 
 /** Returns the folder of the package that contains a configuration. */

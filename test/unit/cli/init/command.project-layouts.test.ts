@@ -49,6 +49,43 @@ describe("a main module", () => {
   });
 });
 
+describe("a handler in a var", () => {
+  const SOURCE = 'var worker = { fetch: () => new Response("hello") };\nexport { worker as default };\n';
+  const FILES = { "wrangler.json": { ...SHOP, main: "worker.js" }, "worker.js": SOURCE };
+
+  it("is wrapped like one in a const", async () => {
+    write(FILES);
+    expect(await init()).toMatchObject({ status: 0 });
+    expect(read("worker.js")).toContain("export default limiter.protect(worker);");
+  });
+
+  it.each<[string, Files]>([
+    ["is assigned again", { "worker.js": `${SOURCE}worker = replace(worker);\n` }],
+    ["is in the project's own bundle", withScript("esbuild src/index.js --bundle --outfile=worker.js")],
+  ])("is not edited if it %s", async (_, files) => {
+    write({ ...FILES, ...files });
+    const before = read("worker.js");
+    await init();
+    expect(read("worker.js")).toBe(before);
+  });
+});
+
+it.each([
+  [{ typegen: "wrangler types --env-interface CloudflareBindings" }, "npm run typegen"],
+  [{ typegen: "npx wrangler types ./worker-configuration.d.ts -c ./wrangler.json" }, "npm run typegen"],
+  [{ check: "wrangler types --check", typegen: "wrangler types" }, "npm run typegen"],
+  [{ check: "wrangler types --check" }, "npx wrangler types"],
+  [{ release: "wrangler types && wrangler deploy" }, "npx wrangler types"],
+  [{ typegen: "wrangler types", posttypegen: "wrangler deploy" }, "npx wrangler types"],
+  [{ typegen: "wrangler types --config=admin/wrangler.json" }, "npx wrangler types"],
+  [{ typegen: "wrangler types --cwd admin" }, "npx wrangler types"],
+  [{ typegen: "wrangler types other.d.ts" }, "npx wrangler types"],
+  [{ typegen: "echo wrangler types" }, "npx wrangler types"],
+])("with the scripts %j, the types are updated by: %s", async (scripts, command) => {
+  write({ ...PLAIN, "package.json": { scripts }, "worker-configuration.d.ts": "" });
+  expect((await init()).stderr).toContain(`To update worker-configuration.d.ts, run: ${command}\n`);
+});
+
 it.each([".env.staging", ".env.staging.local", ".env.example"])(
   "writes no .dev.vars, which would make Wrangler ignore all .env files, next to %s",
   async (file) => {
