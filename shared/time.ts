@@ -90,6 +90,12 @@ export function parseDuration(text: string): DurationMs | undefined {
   return Number.isInteger(value) ? durationMs(value) : undefined;
 }
 
+/** For a unit without a number, returns the end of an error message, such as `. Did you mean "1m"?`. */
+export function suggestDuration(value: unknown): string {
+  const unitMs = UNIT_MS.get(value as string) ?? 0;
+  return unitMs >= 1_000 ? `. Did you mean "${formatDuration(durationMs(unitMs))}"?` : "";
+}
+
 /**
  * Formats a duration as in a rule, with the largest unit up to a day that divides it. Every release can parse
  * the result.

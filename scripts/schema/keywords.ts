@@ -5,16 +5,18 @@
 
 import type * as v from "valibot";
 import { isTimeZone } from "../../shared/calendar.ts";
+import { DIGITS } from "../../shared/limit-text.ts";
 import { TOKEN_CHARACTER } from "../../shared/request/header-value.ts";
 import { KEY_PART_KINDS, KEY_PART_TRAITS, type KeyPartKind } from "../../shared/request/key-part-kinds.ts";
 import { isPattern } from "../../shared/rules/matching/value-pattern.ts";
-import { count, countHeaders, limits, match } from "../../shared/rules/parsing/rule-fields.ts";
+import { count, countHeaders, limit, limits, match } from "../../shared/rules/parsing/rule-fields.ts";
 import {
   hasUniqueItems,
   headerPart,
   keyPart,
   keySchema,
   likeValueSchema,
+  limitSchema,
   PLAN_KINDS,
   PLAN_SELECTOR_FIELD,
   PLANS_MAX,
@@ -52,6 +54,7 @@ const KEYWORDS = new Map<unknown, Keywords>([
   [responseHeaderPart, { pattern: `^${RESPONSE_PREFIX}${getPartPattern("header")}$` }],
   [planPart, { pattern: `^(${PLAN_KINDS.map(getPartPattern).join("|")})$` }],
   [match.wrapped, { anyOf: [{ const: false }, table(match.fields)] }],
+  [limit, { anyOf: [limitSchema, { type: "string", pattern: DIGITS.source }] }],
   [count.wrapped.options[1], { minProperties: 1 }],
   [countHeaders.wrapped, { minProperties: 1 }],
   [

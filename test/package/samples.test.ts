@@ -29,7 +29,7 @@ const RUNNABLE = SAMPLES.filter((sample) => explainNotRunnable(sample) === undef
 const MISTAKES = findSamples(
   "mistakes.md",
   [
-    '```ts\nimport { createLimiter } from "onecount";\ncreateLimiter({ rules: { a: { limit: "5", window: "1m" } } });\n```',
+    '```ts\nimport { createLimiter } from "onecount";\ncreateLimiter({ rules: { a: { limit: true, window: "1m" } } });\n```',
     "```js\nexport const double = (value) => value * 2;\n```",
     "<!-- sample\ndeclare const id: string | undefined;\n-->\n```ts\nid.trim();\n```",
   ].join("\n\n"),

@@ -103,7 +103,7 @@ describe("an entry with the name of a rule in code", () => {
 
   it("leaves the rule unchanged if it is invalid, and is reported", async () => {
     const listProblems = watchLog("error", "bad-config");
-    const limiter = createLimiter({ rules: { kept: rule }, env: createEnv({ kept: { limit: "7" } }) });
+    const limiter = createLimiter({ rules: { kept: rule }, env: createEnv({ kept: { limit: "seven" } }) });
     expect(await limiter.limit("kept", "bob")).toMatchObject({ limit: 2 });
     expect(listProblems()).toEqual([expect.stringMatching(/^rule "kept", limit: expected an integer/)]);
   });

@@ -50,7 +50,7 @@ describe.each([false, true])("the fields limit and ip, with exact: %s", (exact) 
   it.each([null, undefined])("apply a call's limit, and the rule's for %s", async (none) => {
     const call = { rule, key: newKey() };
     expect(await limiter.limit({ ...call, limit: 2, cost: 2 })).toMatchObject({ success: true, limit: 2 });
-    expect(await limiter.limit({ ...call, limit: 2 })).toMatchObject({ success: false, limit: 2 });
+    expect(await limiter.limit({ ...call, limit: "2" })).toMatchObject({ success: false, limit: 2 });
     expect(await limiter.peek(call)).toMatchObject({ success: false, limit: 2 });
     expect(await limiter.limit({ ...call, limit: none })).toMatchObject({ success: true, limit: 20 });
     expect(await limiter.peek({ ...call, limit: 50 })).toMatchObject({ success: true, remaining: 47 });
@@ -77,7 +77,7 @@ describe.each([false, true])("the fields limit and ip, with exact: %s", (exact) 
 it("reports an invalid limit or IP address", async () => {
   const binding = await freshBinding({});
   const call = { rule: "login", key: newKey() };
-  for (const limit of [-1, 1.5, Number.NaN, 2 ** 53, "5" as never]) {
+  for (const limit of [-1, 1.5, Number.NaN, 2 ** 53, "", "five"]) {
     await expect(binding.limit({ ...call, limit })).rejects.toThrow("limit: expected an integer from 0 to");
   }
   await expect(binding.limit({ ...call, ip: 1 as never })).rejects.toThrow("ip: expected an IP address");

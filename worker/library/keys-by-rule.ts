@@ -1,6 +1,6 @@
 /** Parses the argument that names several rules, each with its key. */
 import { isTable } from "../../shared/table.ts";
-import { isRequest } from "../http/is-request.ts";
+import { isHonoRequest, isRequest } from "../http/is-request.ts";
 import type { Call } from "../operations/call.ts";
 import { type CallSession, checkOptions, parseCall } from "./arguments.ts";
 import type { CallTarget } from "./engine.ts";
@@ -19,7 +19,8 @@ export function parseKeys(
     if (value === undefined) {
       return [];
     }
-    const part = (isTable(value) && !isRequest(value) ? value : { key: value }) as unknown as KeyOptions;
+    const hasOptions = isTable(value) && !isRequest(value) && !isHonoRequest(value);
+    const part = (hasOptions ? value : { key: value }) as unknown as KeyOptions;
     checkOptions(part, ["key", ...COUNT_FIELDS], "invalid-argument", rule);
     return [{ rule, ...part }];
   });

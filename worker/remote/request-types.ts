@@ -37,7 +37,7 @@ export interface BindingOptions {
    * The limit for this call, which takes precedence over the plan's. The key keeps its counter when its limit changes.
    * Without it, the limit of the plan or the rule applies. Only a `peek` that omits the field keeps the client's last limit.
    */
-  readonly limit?: number | "unlimited" | null | undefined;
+  readonly limit?: number | "unlimited" | (string & {}) | null | undefined;
   /**
    * The client's IP address, such as the header `CF-Connecting-IP`. The rule's `allow` and `deny` lists and its banned
    * networks apply to it, whatever the key is. It does not select the counter.

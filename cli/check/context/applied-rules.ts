@@ -2,6 +2,7 @@
 
 import { findNearestWord } from "../../../shared/nearest.ts";
 import { quote } from "../../../shared/quote.ts";
+import { DECIDING_OPTIONS } from "../../../shared/rules/deciding-options.ts";
 import { WHOLE_SITE } from "../../../shared/rules/lists/site-bans.ts";
 import type { ProblemPath } from "../../../shared/rules/parsing/rule-problem.ts";
 import { findImplicitRule, getDefinition } from "../../../shared/rules/parsing/rule-table.ts";
@@ -34,6 +35,7 @@ export type UsageCode =
   | "middleware-unreachable"
   | "match-mounted"
   | "key-overridden"
+  | "decided-by-protect"
   | "cost-after-unused";
 
 /** A warning about a place in the code, or about a rule where it is written. */
@@ -51,6 +53,9 @@ interface WrittenRule {
 const formatPlace = ({ file, line }: CodeLocation): string => (line === undefined ? file : `${file}:${line}`);
 
 const matchesRequests = ({ rule }: WrittenRule): boolean => rule.match.paths.length > 0;
+
+const hasOption = ({ options }: RuleUse, rule: string, option: string): boolean =>
+  options !== undefined && [...options.common, ...(options.byRule.get(rule) ?? [])].includes(option);
 
 const listWrittenRules = (ruleSet: ConfiguredRuleSet): readonly WrittenRule[] =>
   groupRuleVariants(ruleSet.rules).map(({ name, at: index, rules: [rule] }) => {
@@ -92,6 +97,7 @@ export class AppliedRules {
     for (const { rules, use } of uses) {
       for (const written of rules) {
         this.#checkCall(use, written);
+        this.#checkBehindProtect(use, written);
       }
     }
     const isUnreached = ({ rule }: UsageWarning): boolean =>
@@ -231,6 +237,30 @@ export class AppliedRules {
       costAfter,
       `costAfter has no effect, because the rule ${reason}. ${advice}`,
     );
+  }
+
+  /** Reports an option of `rateLimit` that comes too late, because `protect` applies the rule by its `match`. */
+  #checkBehindProtect(use: RuleUse, written: WrittenRule): void {
+    const { name, ruleSet } = written;
+    const isApplied = use.appliesMatching === true || use.rules?.includes(name) === true;
+    if (use.name !== "rateLimit" || !isApplied || !matchesRequests(written)) {
+      return;
+    }
+
+    for (const outer of ruleSet.limiters.flatMap(({ uses }) => uses)) {
+      const appliesByMatch = outer.appliesMatching === true && outer.rules?.includes(name) === false;
+      const isInFront =
+        outer.name === "protect" &&
+        outer.mountPrefix === undefined &&
+        findReach(outer.placements ?? [], written.rule.match).kind === "reached";
+      const option = DECIDING_OPTIONS.find(
+        (each) => hasOption(use, name, each) && !hasOption(outer, name, each),
+      );
+      if (appliesByMatch && isInFront && outer.options !== undefined && option !== undefined) {
+        const text = `protect (${formatPlace(outer.location)}) decides it first, without this middleware's option ${option}. Give the rule match = false and name it in rateLimit on the same paths, or pass the option to protect`;
+        this.#warn("decided-by-protect", name, use.location, text);
+      }
+    }
   }
 
   /** Reports the fields that cannot apply to a call. Such a field may be meant for a middleware that has the rule too. */

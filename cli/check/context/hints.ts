@@ -10,7 +10,7 @@ const ALLOWED_WORDS = /(?<=^one of .*)\b[a-z][\w-]+|(?<=")[A-Za-z][\w-]{2,}(?=")
 export function withHint(problem: RuleProblem): RuleProblem {
   const { found, allowed, at } = problem;
   const input = found === "an unknown field" ? at.at(-1) : /^"([\w-]+)"$/.exec(found)?.[1];
-  if (typeof input !== "string") {
+  if (typeof input !== "string" || allowed.includes("Did you mean")) {
     return problem;
   }
   const word = findNearestWord(input, allowed.match(ALLOWED_WORDS) ?? []);

@@ -48,6 +48,10 @@ export const usageCheck: Check<UsageCode> = {
       topic: "code",
       help: "Pass the `key` function for one rule: `rules: { NAME: { key } }`.",
     },
+    "decided-by-protect": {
+      topic: "code",
+      help: "`protect` applies the rule before `rateLimit` can use its `key`, `skip` or `onDenied`. Set `match = false` and name the rule in `rateLimit` on the same paths, or pass the option to `protect`.",
+    },
     "cost-after-unused": {
       topic: "code",
       help: "`costAfter` has no effect on a concurrency limit, or on a rule that reads its own cost from the response.",

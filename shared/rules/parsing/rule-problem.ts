@@ -101,6 +101,14 @@ const listRuleFields = (): readonly string[] =>
     .filter((name) => !LISTED_AFTER_COUNT.includes(name))
     .flatMap((name) => (name === "count" ? [name, ...LISTED_AFTER_COUNT] : name));
 
+/** Returns the field to write in place of one from another rate limiter. */
+function findOwnField(field: string): string | undefined {
+  if (["max", "points"].includes(field)) {
+    return "limit";
+  }
+  return ["windowMs", "duration", "period"].includes(field) ? 'window, such as "1m"' : undefined;
+}
+
 function createUnknownFieldProblem(
   label: string,
   path: ProblemPath,
@@ -112,7 +120,8 @@ function createUnknownFieldProblem(
     /^[\w-]{1,40}$/.test(name) ? name : quote(name),
   ].join(".");
   const known = path.length === 0 ? listRuleFields() : Object.keys(fields);
-  return createProblem(label, field, UNKNOWN_FIELD, `one of ${known.join(", ")}`, [...path, name]);
+  const expected = findOwnField(field) ?? `one of ${known.join(", ")}`;
+  return createProblem(label, field, UNKNOWN_FIELD, expected, [...path, name]);
 }
 
 /** Finds unknown fields in the rule and its nested tables. The problems' paths are relative to the rule. */

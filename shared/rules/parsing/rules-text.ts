@@ -1,6 +1,7 @@
 /** Extracts the rules from a variable, an option or a file. */
 import { tryParseJson } from "../../json.ts";
 import { isTable } from "./rule-schema.ts";
+import { isSingleRule } from "./rule-table.ts";
 
 /**
  * Accepts a table of rules by name, that table under `rules` or `RULES`, or either as JSON text. Anything else is
@@ -13,5 +14,5 @@ export function extractRules(raw: unknown): unknown {
   }
   const { rules = parsed.RULES } = parsed;
   // A table may have a rule that is named "rules".
-  return isTable(rules) && typeof rules.limit === "number" ? parsed : (rules ?? parsed);
+  return isSingleRule(rules) ? parsed : (rules ?? parsed);
 }

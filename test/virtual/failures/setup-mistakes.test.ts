@@ -164,7 +164,7 @@ describe("at startup", () => {
     [{ login: { ...LOGIN, allow: ["203.0.113.256"] } }, 'rule "login", allow'],
     [{ login: LOGIN, pay: 5 }, 'rule "pay"'],
     [{ first: { algorithm: "concurrent" } }, 'rule "first", window'],
-    [{ second: { limit: "50" } }, 'rule "second", limit'],
+    [{ second: { limit: "fifty" } }, 'rule "second", limit'],
     [{ login: { match: LOGIN.match, limit: 5 } }, 'rule "login", window'],
     [{ login: LOGIN, calls: { window: "1m" } }, 'rule "calls", limit'],
     [{ login: { ...LOGIN, burst: 9 } }, 'rule "login", burst'],

@@ -42,8 +42,8 @@ it.each<[string, number, RuleDefinition]>([
 ])("a job that runs twice under %s allows each of %i users once", async (_, users, mail) => {
   const site = await deploy({ rules: { mail } });
   site.network.callsPerInvocation = 10_000;
-  expect(await runJob(site.startIsolate(), users, mail.limit)).toEqual({ allowed: users });
-  expect(await runJob(site.startIsolate(), users, mail.limit)).toEqual({ rejected: users });
+  expect(await runJob(site.startIsolate(), users, Number(mail.limit))).toEqual({ allowed: users });
+  expect(await runJob(site.startIsolate(), users, Number(mail.limit))).toEqual({ rejected: users });
 });
 
 it("700 IP addresses that arrive at 200 per second get five of ten logins each", async () => {

@@ -19,6 +19,7 @@ export function createRoute(limiter: unknown, args: readonly unknown[]): Gate {
     return limiter[CREATE_ROUTE](args);
   }
   throw new TypeError(
-    `rateLimit: expected a limiter from createLimiter as the first argument, got ${formatValue(limiter)}`,
+    `rateLimit: expected a limiter from createLimiter as the first argument, got ${formatValue(limiter)}. ` +
+      'Write rateLimit(createLimiter({ rules: { api: { limit: 100, window: "1m" } } }), "api")',
   );
 }

@@ -180,6 +180,32 @@ describe.each<[string, (rules: object, code: string) => readonly string[]]>([
     );
   });
 
+  const behindProtect = (inner: string, outer = ""): string =>
+    `app.use("/login", rateLimit(limiter, ${inner})); export default limiter.protect(app${outer});`;
+
+  it.each([
+    ['"login", { key: (c, { rule }) => c.user }', "key"],
+    ['"login", { skip }', "skip"],
+    ['"login", { onDenied(c) {} }', "onDenied"],
+    ["{ rules: { login: { key } } }", "key"],
+  ])("warn if protect decides before rateLimit(limiter, %s)", (inner, option) => {
+    expect(warn({ login: LOGIN }, behindProtect(inner))).toEqual(["decided-by-protect login"]);
+    expect(check().stdout.replace(/\s+/g, " ")).toMatch(
+      new RegExp(`without this middleware's option ${option}\\. .*match = false.* to protect`),
+    );
+  });
+
+  it.each([
+    [LOGIN, behindProtect('"login", { key }', ', "login"')],
+    [LOGIN, behindProtect('"login", { key }', ", { rules: { login: { cost } } }")],
+    [LOGIN, behindProtect('"login", { key }', ", { key }")],
+    [LOGIN, behindProtect('"login", { key }', ", { ...buildOptions() }")],
+    [LOGIN, behindProtect('"login", { cost, key: undefined }')],
+    [{ ...LOGIN, match: false }, behindProtect('"login", { key }')],
+  ])("accept the rule %j with %s", (login, code) => {
+    expect(warn({ login }, code)).toEqual([]);
+  });
+
   const KEYS = { ip: { ...SITE, key: ["ip"] }, account: { limit: 5, window: "15m" } };
 
   it("warn if a key function replaces a rule's own key", () => {
