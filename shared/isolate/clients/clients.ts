@@ -281,7 +281,7 @@ export class ClientStore {
       return true;
     }
     const used = part.used + part.cost;
-    if (part.client !== undefined || part.limits.isClaimDue(used, now)) {
+    if (part.client !== undefined || part.limits.isReportDue(used, now)) {
       return false;
     }
     if (!this.table.add(part.slot, part.cost, now)) {

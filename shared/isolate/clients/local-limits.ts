@@ -245,7 +245,7 @@ export class LocalLimits {
    * Returns true if a client has reached the threshold in this isolate, so that it must be reported to its
    * owner.
    */
-  isClaimDue(used: number, now: EpochMs): boolean {
+  isReportDue(used: number, now: EpochMs): boolean {
     if (this.reportThreshold >= this.localAllowance || used <= this.reportThreshold) {
       return false;
     }
