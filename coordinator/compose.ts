@@ -1,12 +1,12 @@
 /**
- * Creates the Durable Object classes from a list of plug-ins. The classes hold no logic: `dispatch.ts` routes
+ * Creates the Durable Object classes from a list of plug-ins. The classes hold no logic: the tables below route
  * the core's methods to the object's roles (`roles.ts`), and `plugin-dispatch.ts` routes the others to the plug-ins.
  */
 import * as platform from "cloudflare:workers";
 import { type Env, type KeyOwnerObject, omitVariables, type RegionHubObject } from "../platform/env.ts";
+import type { HubCoreMethods, OwnerMethods } from "../platform/object-methods.ts";
 import { getTestHooks } from "../platform/test-hooks.ts";
 import { handleCall, withCallTimeout } from "./calls.ts";
-import { HUB_METHODS, OWNER_METHODS } from "./dispatch.ts";
 import type { ObjectPlugin } from "./object-plugin.ts";
 import { resolveNamespaces } from "./objects.ts";
 import {
@@ -23,6 +23,36 @@ export type { ObjectPlugin } from "./object-plugin.ts";
 
 export type KeyOwnerClass = new (ctx: DurableObjectState, env: Env) => KeyOwnerObject;
 export type RegionHubClass = new (ctx: DurableObjectState, env: Env) => RegionHubObject;
+
+/** For each method, a function that takes the object's roles and then the method's arguments. */
+type MethodTable<Methods> = {
+  readonly [Name in keyof Methods]: Methods[Name] extends (...args: infer Args) => infer Result
+    ? (roles: ObjectRoles, ...args: Args) => Result
+    : never;
+};
+
+const HUB_METHODS: MethodTable<HubCoreMethods> = {
+  announce: (roles, frame) => roles.hub.announce(frame),
+  getSheddingMs: (roles, ruleVersions) => roles.hub.getSheddingMs(ruleVersions),
+  listEntries: (roles, query) => roles.hub.listEntries(query),
+  listGroups: (roles) => roles.hub.listGroups(),
+  exchangeGroups: (roles, uses) => roles.hub.exchangeGroups(uses),
+  ruleChanges: (roles, changes) => roles.hub.ruleChanges(changes),
+  commandNetworks: async (roles, ...args) => roles.hub.commandNetworks(...args),
+  changeNetworks: async (roles, changes) => roles.hub.changeNetworks(changes),
+  addWindow: (roles, name, isForwarded) => roles.hub.addWindow(name, isForwarded),
+  listWindows: (roles) => roles.hub.listWindows(),
+  forget: async (roles, hashes) => roles.hub.forget(hashes),
+};
+
+/** The methods that `KeyOwner` adds to `HUB_METHODS`, or replaces. */
+const OWNER_METHODS: MethodTable<OwnerMethods & Pick<HubCoreMethods, "forget">> = {
+  ask: (roles, frame) => roles.owner.ask(frame),
+  command: (roles, frame) => roles.owner.command(frame),
+  inspect: (roles) => roles.owner.inspect(),
+  linkCounter: (roles, ...args) => roles.owner.linkCounter(...args),
+  forget: (roles, ...args) => roles.forget(...args),
+};
 
 /**
  * The URLs that Onecount itself requests, in every release. Routers such as those of PartyServer and the
