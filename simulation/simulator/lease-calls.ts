@@ -1,5 +1,5 @@
 /**
- * Sends lease requests as encoded frames, as `coordinator/hub/lease-client.ts` does in production. An unreadable frame is a
+ * Sends lease requests as encoded frames, as `worker/engine/owners/owner-transport.ts` does in production. An unreadable frame is a
  * bug and ends the run.
  */
 

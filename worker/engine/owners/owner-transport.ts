@@ -4,7 +4,6 @@
  * see `shared/isolate/leases/lease-batcher.ts`.
  */
 
-import { HubLeaseClient } from "../../../coordinator/hub/lease-client.ts";
 import type { Env } from "../../../platform/env.ts";
 import { isCallLimitReached } from "../../../platform/errors.ts";
 import { sleep, withTimeout } from "../../../platform/timer.ts";
@@ -14,7 +13,8 @@ import {
   getLeaseRequestAt,
   type SentLeaseRequest,
 } from "../../../shared/isolate/leases/sender.ts";
-import { GRANT_TTL, type LeaseReply } from "../../../shared/protocol/messages.ts";
+import { decodeReply, encodeLeaseRequests } from "../../../shared/protocol/lease-codec.ts";
+import { GRANT_TTL, type LeaseReply, type LeaseRequest } from "../../../shared/protocol/messages.ts";
 import type { SpreadSample } from "../../../shared/protocol/spread-sample.ts";
 import { classifyFailure } from "../../../shared/retry-policy.ts";
 import { between, type DurationMs, durationMs, type EpochMs, epochMs } from "../../../shared/time.ts";
@@ -49,13 +49,13 @@ function toOutcome({ sentAt, waiters }: SentLeaseRequest, reply: LeaseReply): At
 
 export class OwnerTransport {
   readonly #env: Env;
-  readonly #leaseClient: HubLeaseClient;
   /** The pending lease requests for shared owners, by the owner's name. */
   readonly #routes = new Map<string, LeaseBatcher>();
+  /** An unreadable reply is logged only once, because a deployment affects all objects alike. */
+  #hasWarned = false;
 
   constructor(env: Env) {
     this.#env = env;
-    this.#leaseClient = new HubLeaseClient(env);
   }
 
   /** Sends a lease request in a call of its own. */
@@ -71,7 +71,7 @@ export class OwnerTransport {
 
   /** Sends a sample once. Returns `undefined` if the call fails. */
   async sendSample({ owner, request }: SpreadSample, ctx: WaitUntilContext): Promise<LeaseReply | undefined> {
-    const call = countCall(ctx, () => this.#leaseClient.requestLeases(owner, [request]));
+    const call = countCall(ctx, () => this.#requestLeases(owner, [request]));
     const timeoutMs = isBrief(ctx) ? BRIEF_SAMPLE_TIMEOUT : LEASE_CALL_TIMEOUT;
     const replies = await withTimeout(call, timeoutMs).catch(() => undefined);
     return replies?.[0];
@@ -138,7 +138,7 @@ export class OwnerTransport {
       const deadlineMs = Math.max(0, ...calls.map(({ giveUpAt }) => between(now, giveUpAt)));
 
       const replies = await withTimeout(
-        countCall(ctx, () => this.#leaseClient.requestLeases(name, requests)),
+        countCall(ctx, () => this.#requestLeases(name, requests)),
         isBrief(ctx) ? deadlineMs + BRIEF_LATE_MAX : LEASE_CALL_TIMEOUT,
       );
       return replies?.map((reply, index) => toOutcome(calls[index] as SentLeaseRequest, reply)) ?? [];
@@ -146,5 +146,28 @@ export class OwnerTransport {
       const kind = isCallLimitReached(error) ? "not-sent" : classifyFailure(error);
       return calls.map(() => ({ kind: kind === "permanent" ? "failed" : kind, error: String(error) }));
     }
+  }
+
+  /**
+   * Returns one reply for each lease request, or `undefined` if the owner runs an incompatible release.
+   * Throws if the call fails.
+   */
+  async #requestLeases(
+    name: string,
+    requests: readonly LeaseRequest[],
+  ): Promise<readonly LeaseReply[] | undefined> {
+    // A stub can remain unusable after an error, so each call gets a new one.
+    const frame = await this.#env.KEY_OWNER.getByName(name).ask(encodeLeaseRequests(requests));
+    const reply = decodeReply(frame, requests);
+    if (reply.ok) {
+      return reply.replies;
+    }
+
+    const { error, speaks } = reply;
+    if (!this.#hasWarned) {
+      console.warn(JSON.stringify({ event: "unreadable-reply", error, speaks }));
+    }
+    this.#hasWarned = true;
+    return undefined;
   }
 }
