@@ -124,7 +124,7 @@ describe.each(Object.entries(PROJECTS))(
   (name, [files, status, ...options]) => {
     const folder = createProject(`init/${name}`, files);
     beforeAll(async () => {
-      const stderr = expect.stringMatching(/^(.*: npx wrangler types\n)?$/);
+      const stderr = expect.stringMatching(/^(.*: (?:npx wrangler types|npm run cf-typegen)\n)?$/);
       expect(await onecount(folder, "init")).toMatchObject({ code: 0, stderr });
     });
 
@@ -225,7 +225,7 @@ it.runIf(isFull).each(Object.entries(WRAPPED_PROJECTS))(
     const { code, stderr } = await onecount(folder, "init");
     expect({ code, stderr }).toEqual({
       code: 0,
-      stderr: expect.stringMatching(/^.*: npx wrangler types\n$/),
+      stderr: expect.stringMatching(/^.*: (?:npx wrangler types|npm run cf-typegen)\n$/),
     });
     await generateTypes(folder);
     expect(tsc(folder, "-p", "tsconfig.json")).toBe("");
