@@ -17,6 +17,7 @@ import { writeLog } from "../log.ts";
 import type { CallDecision } from "../owners/owner-question.ts";
 import { getRejectionReason } from "../owners/verdict.ts";
 import type { WaitUntilContext } from "../owners/wait-until.ts";
+import { selectObservers } from "./observers.ts";
 import type { DecisionEvent, Observer } from "./plugin.ts";
 import type {
   AuditRecorder,
@@ -140,7 +141,7 @@ export class PluginRunner {
   #notifyObservers(decision: CallDecision, request: DecidedRequest, now: EpochMs): void {
     try {
       const copied = Promise.resolve(buildDecisionEvent(this.#clients, decision, request, now));
-      for (const observer of this.#observers) {
+      for (const observer of selectObservers(this.#observers, request.ctx)) {
         request.ctx.waitUntil(
           copied
             .then((event) => observer.onDecision(event, this.#observerEnv))

@@ -58,7 +58,7 @@ export interface DecisionEvent {
  * export default createLimiter({ plugins: [logRejections] }).protect(handler);
  */
 export interface Observer<Env = unknown> {
-  /** Identifies the observer in the log. Limiters that are created inside a handler are told apart by this name. */
+  /** Identifies the observer in the log. Limiters that a handler creates share their counters only if these names are equal. */
   readonly name: string;
   /**
    * Called once for each request that a rule matches, after the decision. The response does not wait for a

@@ -1,4 +1,5 @@
 /** The context in which the background work of one call runs. */
+import type { CallObservers } from "../hooks/observers.ts";
 import type { ContextKind, WaitUntilContext } from "../owners/wait-until.ts";
 
 /** False for a request that code has built, as a cron handler may do to call its own router. */
@@ -32,6 +33,7 @@ function mayBeCancelledSoon(handler: Handler): boolean {
 export class Background implements WaitUntilContext {
   readonly request: Request | undefined;
   readonly outlivesClient: boolean;
+  observers: CallObservers | undefined;
   readonly #ctx: WaitUntilContext;
   readonly #handler: Handler | undefined;
   #kind: ContextKind;

@@ -1,3 +1,5 @@
+import type { CallObservers } from "../hooks/observers.ts";
+
 /** The part of a request's execution context that calls to owners and hubs need. */
 export interface WaitUntilContext {
   waitUntil(work: Promise<unknown>): void;
@@ -11,6 +13,8 @@ export interface WaitUntilContext {
   makeBrief?(): void;
   /** The HTTP request that is being handled, if the caller has passed it. */
   readonly request?: Request | undefined;
+  /** Set if the limiter that was called has observers. */
+  observers?: CallObservers | undefined;
 }
 
 /**
