@@ -57,7 +57,7 @@ interface DecisionFields {
   readonly quotas: readonly Quota[];
   /** The quota headers that a middleware would send, if any. `toHeaders` and `toResponse` read them. */
   readonly headers?: Readonly<Record<string, string>>;
-  /** After `peek`: why the rule's requests may use another counter than this key's. */
+  /** Why this key may have another counter than you expect, as with the prefix `key=`. */
   readonly warning?: string;
 }
 

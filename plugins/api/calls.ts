@@ -32,6 +32,7 @@ import {
 import { parseInput } from "../../worker/remote/parse-input.ts";
 import type { BindingOptions, LimitRequest } from "../../worker/remote/request-types.ts";
 import type { AdjustmentDecision, LimitDecision, SettlementResult } from "../../worker/remote/results.ts";
+import { warnIfDisplayed } from "./displayed-keys.ts";
 import type { LimiterApi } from "./limiter-api.ts";
 import { OPERATIONS, type Operation, type OperationName } from "./operations.ts";
 
@@ -43,23 +44,24 @@ export const CALLS = {
     const first = requests[0] as LimitRequest;
     const { holdMs } = first;
     if (holdMs !== undefined) {
-      return api.toDecision(await reserve(api.scope, toCall(api, first), { holdMs }));
+      return toCountedDecision(api, requests, await reserve(api.scope, toCall(api, first), { holdMs }));
     }
-    return api.toDecision(await limit(api.scope, toCalls(api, requests)));
+    return toCountedDecision(api, requests, await limit(api.scope, toCalls(api, requests)));
   },
 
   async peek(api, input): Promise<LimitDecision> {
     const requests = parseLimitRequest(input, false, api.isBinding);
-    return api.toDecision(await peek(api.scope, toCalls(api, requests, true)));
+    return toCountedDecision(api, requests, await peek(api.scope, toCalls(api, requests, true)));
   },
 
   async acquire(api, input): Promise<LimitDecision> {
     const together = parseAcquireTogether(input, api.isBinding);
     if (together !== undefined) {
-      return api.toDecision(await reserveAll(api.scope, toCalls(api, together.all), together));
+      const { all } = together;
+      return toCountedDecision(api, all, await reserveAll(api.scope, toCalls(api, all), together));
     }
     const request = parseAcquireRequest(input, api.isBinding);
-    return api.toDecision(await reserve(api.scope, toCall(api, request), request));
+    return toCountedDecision(api, [request], await reserve(api.scope, toCall(api, request), request));
   },
 
   async settle({ scope }, input): Promise<SettlementResult> {
@@ -101,7 +103,7 @@ export const CALLS = {
     return runAdjustment(api, { ...request, type: "refund", amount, isDefaultAmount: cost === undefined });
   },
 
-  record(api, input): { readonly recorded: true } {
+  record(api, input): { readonly recorded: true; readonly warning?: string } {
     const { rule, key, amount, anchor } = parseBody(api, OPERATIONS.record, input);
     const handle = api.rules.getUsageRule(rule);
     const counter = new Counter(handle, {
@@ -112,7 +114,7 @@ export const CALLS = {
 
     requireUsage(handle);
     counter.recordUsage(api.scope.background);
-    return { recorded: true };
+    return { recorded: true, ...warnIfDisplayed(api.rules, [{ rule, key }]) };
   },
 } satisfies Partial<Record<OperationName, CallFunction>>;
 
@@ -160,6 +162,15 @@ async function runAdjustment(
 ): Promise<AdjustmentDecision> {
   return toAdjustmentDecision(await adjust(scope, { rule, key, plan, anchor, who, byHash }, adjustment));
 }
+
+const toCountedDecision = (
+  api: LimiterApi,
+  requests: readonly Call[],
+  outcome: CallOutcome,
+): LimitDecision => ({
+  ...api.toDecision(outcome),
+  ...warnIfDisplayed(api.rules, requests),
+});
 
 const toAdjustmentDecision = (outcome: CallOutcome): AdjustmentDecision => ({
   ...toDecision(outcome),

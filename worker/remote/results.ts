@@ -75,7 +75,7 @@ export interface LimitDecision {
   readonly ticket?: string;
   /** After `acquire` with an `idempotencyKey`: true if an earlier call has made the reservation. */
   readonly duplicate?: boolean;
-  /** After `peek` or an adjustment: why the rule's requests may use another counter than this key's. */
+  /** Why this key may have another counter than you expect, as with the prefix `key=`. */
   readonly warning?: string;
 }
 
