@@ -82,7 +82,9 @@ export async function probeRule(urls: readonly string[], name: string, json: boo
     print({ json }, report, () => formatReport(report));
   }
   if (remaining.length > 0) {
-    console.error(`onecount: could not erase ${remaining.join(", ")}. Pass each key to POST /v1/forget`);
+    console.error(
+      `onecount: could not erase ${remaining.join(", ")}. Pass the rule and each key to POST /v1/forget`,
+    );
   }
   return report?.ok === true && remaining.length === 0 ? 0 : 1;
 }

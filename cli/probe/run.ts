@@ -122,10 +122,9 @@ export class Probe {
     return keys.filter((_, index) => !isErased[index]);
   }
 
-  /** The field `complete` is not read: it is false because of other rules, which never saw the key. */
   async #forget(key: string): Promise<boolean> {
     for (let attempt = 0; attempt < ERASE_ATTEMPTS_MAX; attempt++) {
-      if ((await this.#send(attempt, "/v1/forget", { key })).kind !== "failed") {
+      if ((await this.#send(attempt, "/v1/forget", { rule: this.#plan.rule.name, key })).kind !== "failed") {
         return true;
       }
     }

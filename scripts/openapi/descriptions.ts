@@ -339,12 +339,12 @@ const CLIENTS: Descriptions = {
   forget: {
     summary: "Erase a person's data",
     description:
-      "Erases what Onecount stores about one client, under one rule or under all. Without `rule`, the call fails and erases nothing if the key has credits under any rule. If `complete` is false in the response, some data may remain.",
+      "Erases what Onecount stores about one client, under one rule or under all. For all rules, the call fails and erases nothing if the key has credits under any of them. If `complete` is false in the response, some data may remain.",
     body: {
-      ...json("ForgetRequest", { key: CLIENT.key }),
+      ...json("ForgetRequest", { rule: CLIENT.rule, key: CLIENT.key }),
       fields: {
         key: person,
-        rule: "Erases the client only under this rule, including its credits. The default is all rules.",
+        rule: 'The rule under which the client is erased, including its credits. `"*"` erases the key under all rules, even where it stands for another client, such as team 42 beside user 42.',
         who,
       },
     },

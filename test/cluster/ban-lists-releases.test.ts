@@ -66,7 +66,7 @@ describe.skipIf(PREVIOUS === undefined)("bans and overrides", () => {
     const blocks = [{ rule: "api", key: COUNTED, until: "forever" }];
     expect((await newWorker.api("import", { blocks })).body).toMatchObject({ imported: 1, failed: [] });
     expect((await newWorker.api("blocks?rule=api")).body.blocks).toHaveLength(4);
-    expect((await newWorker.api("forget", { key: "203.0.113.99" })).status).toBe(200);
+    expect((await newWorker.api("forget", { rule: "*", key: "203.0.113.99" })).status).toBe(200);
     expect((await rolledBack.api("unblock", { rule: "api", key: BANNED })).status).toBe(200);
     await waitForKeys(rolledBack, "blocks", [LOWERED, COUNTED, IMPORTED]);
     await stop(rolledBack);

@@ -31,7 +31,7 @@ it("bans, overrides, top-ups, credits, anchors and idempotency keys survive a re
   expect(await code("limit", rule, "eve")).toMatchObject({ reason: "blocked" });
   expect(await code("limit", rule, "bob")).toMatchObject({ limit: 2, remaining: 1 });
   expect(await binding("unban", rule, "eve")).toMatchObject({ found: true });
-  expect(await http("forget", { key: "bob" })).toMatchObject({ found: { rules: [rule] } });
+  expect(await http("forget", { rule: "*", key: "bob" })).toMatchObject({ found: { rules: [rule] } });
   expect(await binding("inspect", rule, "bob")).toMatchObject([{ count: 0, override: null }]);
 });
 

@@ -48,7 +48,7 @@ it("finds no violation, and leaves no ban, override or usage behind", { timeout:
   expect(code).toBe(remaining.length === 0 ? 0 : 1);
   for (const key of remaining) {
     await vi.waitUntil(
-      async () => (await callApi(cluster, "POST", "/v1/forget", { key })).status === 200,
+      async () => (await callApi(cluster, "POST", "/v1/forget", { rule: "*", key })).status === 200,
       POLL,
     );
   }

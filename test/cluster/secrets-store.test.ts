@@ -250,7 +250,7 @@ describe.each(programs)("a %s with secrets in the store", async (program) => {
       await worker.advanceClock(60_000);
       await vi.waitFor(async () => expect(await hashKey(worker)).not.toBe(before), POLL);
     };
-    const forget = () => worker.api(SECRETS.ADMIN_TOKEN, "forget", { key: "former" });
+    const forget = () => worker.api(SECRETS.ADMIN_TOKEN, "forget", { rule: "*", key: "former" });
     await switchSecret(SECRETS.KEY_SECRET_PREVIOUS);
     await worker.limit("former");
     await switchSecret(SECRETS.KEY_SECRET);
@@ -282,7 +282,7 @@ describe.each(programs)("a %s whose store is empty", async (program) => {
     expect(await worker.limit("ann")).toMatchObject({ success: true, source: "owner" });
 
     // An erasure would miss what is stored under the previous secret.
-    const forget = () => worker.api(SECRETS.ADMIN_TOKEN, "forget", { key: "ann" });
+    const forget = () => worker.api(SECRETS.ADMIN_TOKEN, "forget", { rule: "*", key: "ann" });
     expect(await forget()).toEqual({
       status: 503,
       text: expect.stringContaining("KEY_SECRET_PREVIOUS could not be read"),

@@ -67,7 +67,7 @@ const TABLE: readonly [route: string, permitted: readonly string[], body?: objec
   ["POST /v1/inspect", [ADMIN, VIEW], ann],
   ["GET /v1/keys/{rule}/{key}", [ADMIN, VIEW]],
   ["POST /v1/rules/{rule}", [ADMIN], { seconds: 0, confirm: true }],
-  ["POST /v1/forget", [ADMIN], { key: "ann" }],
+  ["POST /v1/forget", [ADMIN], { rule: "*", key: "ann" }],
   ["GET /v1/blocks", [ADMIN, VIEW]],
   ["GET /v1/overrides", [ADMIN, VIEW]],
   ["GET /v1/credits", [ADMIN, VIEW]],

@@ -124,7 +124,7 @@ it("hubs erase the reasons of a client's bans that have ended", async () => {
   await expect.poll(countRowsWithReason, { timeout: 20_000 }).toBeGreaterThanOrEqual(2 * REGIONS.length);
 
   vi.useRealTimers();
-  expect(await command("forget")).toMatchObject({ complete: true });
+  expect(await command("forget", { rule: "*" })).toMatchObject({ complete: true });
   await expect.poll(countRowsWithReason, { timeout: 20_000 }).toBe(0);
 });
 

@@ -76,7 +76,7 @@ it.each([
       await call("/v1/usage?rule=api"),
       await call("/v1/inspect", client),
       await call("/v1/block", { ...client, seconds: 60 }),
-      await call("/v1/forget", { key: client.key }),
+      await call("/v1/forget", { rule: "*", key: client.key }),
     ];
     expect(statuses).toEqual(statuses.map(() => 200));
     // Objects also call each other: a hub calls both collectors, and each collector calls the other.

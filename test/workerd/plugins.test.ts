@@ -243,7 +243,7 @@ describe("a missing plug-in", () => {
     ["/v1/live", "metrics"],
     ["/v1/usage?rule=test", "usage"],
     ["/v1/record", "usage", { rule: "test", key: "ann", amount: 1 }],
-    ["/v1/forget", "usage", { key: "ip=203.0.113.9" }],
+    ["/v1/forget", "usage", { rule: "*", key: "ip=203.0.113.9" }],
   ])("makes %s respond with 501 and name the import", async (path, name, body) => {
     captureErrors();
     const { send } = createCoreClient([api], { usage: true });

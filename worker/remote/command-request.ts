@@ -88,11 +88,11 @@ export function parseBulkChange(input: unknown): BulkChange {
   return change;
 }
 
-/** Parses `{ key, who? }`. */
+/** Parses `{ key, rule, who? }`. */
 export const parseForgetRequest = (
   input: unknown,
-): { readonly key: string; readonly rule?: string; readonly who?: string } =>
-  parseInput(forgetRequestSchema, input);
+): { readonly key: string; readonly rule: string; readonly who?: string } =>
+  parseInput(forgetRequestSchema, input, { rule: 'the name of a rule, or "*" for all rules' });
 
 /** Validates a bare key. */
 export const parseKey = (key: unknown): string => parseInput(keySchema, { key }).key;

@@ -96,7 +96,7 @@ export const clientSchema = v.strictObject(clientFields);
 export const keySchema = v.strictObject({ key: clientFields.key });
 export const forgetRequestSchema = v.strictObject({
   key: clientFields.key,
-  rule: v.exactOptional(clientFields.rule),
+  rule: clientFields.rule,
   who: clientFields.who,
 });
 

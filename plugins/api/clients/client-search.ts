@@ -152,10 +152,11 @@ export class ClientSearch {
     return [...new Map(keys.map((key) => [key.text, key])).values()];
   }
 
-  /** Erases a client under the rule that the request names, or else under every rule. */
+  /** Erases a client under the rule that the request names, or under every rule for `"*"`. */
   forget(input: unknown): Promise<ForgetResult> {
     const { key, rule, who } = parseForgetRequest(input);
-    return auditErasure({ by: this.#scope.caller.by, who, rule }, this.#erase(key, rule));
+    const onlyRule = rule === WHOLE_SITE ? undefined : rule;
+    return auditErasure({ by: this.#scope.caller.by, who, rule: onlyRule }, this.#erase(key, onlyRule));
   }
 
   /** Erases a client wherever the text determines its keys, and names the other rules. */

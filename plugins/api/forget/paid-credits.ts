@@ -37,7 +37,7 @@ export async function assertNoCredits(
   const rules = [...new Set((await Promise.all([...current, ...earlier])).flat())];
   if (rules.length > 0) {
     throw new BadRequest(
-      `nothing was erased, because this key has paid credits under ${rules.map((rule) => quote(rule)).join(", ")}. They may belong to another customer with the same key. Pass "rule" to erase the key under one rule, including its credits`,
+      `nothing was erased, because this key has paid credits under ${rules.map((rule) => quote(rule)).join(", ")}. They may belong to another customer with the same key. Pass the name of a rule to erase the key under that rule, including its credits`,
     );
   }
 }

@@ -66,7 +66,7 @@ it.runIf(isFull)(
 
     await getSite().redeploy({ rules: { api: { ...RULE, ipv4_prefix: 24 } } });
     expect(await list("blocks", "")).toEqual([]);
-    expect((await api("forget", { key: "ann" })).body.found.rules).toEqual(["api"]);
+    expect((await api("forget", { rule: "*", key: "ann" })).body.found.rules).toEqual(["api"]);
     const exported = (await cli("export", "--inactive", "--rule", "api")).stdout;
     expect((await cli("import", writeInput(exported))).stdout).toMatch(/^4 imported/);
     expect((await cli("prune", "other")).stdout).toBe("Inactive entries deleted: 0.\n");
@@ -130,7 +130,7 @@ describe.runIf(isFull).each(["plain", "hash"])(
       expect(await check()).toContain("keep KEY_SECRET_PREVIOUS");
       expect(await list("overrides", "inactive=true")).toHaveLength(1);
       const days = (await api(`usage?rule=api&key=ann&from=${period.from}&by=day`)).body.usage.length;
-      expect((await api("forget", { key: "ann" })).body).toMatchObject({
+      expect((await api("forget", { rule: "*", key: "ann" })).body).toMatchObject({
         complete: true,
         found: { rules: ["api"], usage: days },
       });

@@ -178,7 +178,7 @@ describe("a list", () => {
       overrides: entries.map((entry) => ({ ...entry, limit: 1 })),
     });
     const erased = (await list("blocks", "rule=api")).find(({ key }) => key === "key=person-ann");
-    expect((await api("forget", { key: "person-ann" })).body.found.rules).toEqual(["api"]);
+    expect((await api("forget", { rule: "*", key: "person-ann" })).body.found.rules).toEqual(["api"]);
     for (const name of ["blocks", "overrides"] as const) {
       expect(await list(name, "rule=api")).toMatchObject([{ key: "key=person-bob" }]);
     }

@@ -73,7 +73,7 @@ it.each<[string, () => Promise<unknown>]>([
   ["unban", () => code("unban", "login", "ann")],
   ["unblock", () => http("unblock", ANN)],
   ["DELETE /v1/blocks", () => http("blocks/login/ann", undefined, { method: "DELETE" })],
-  ["forget", () => http("forget", { key: "ann" })],
+  ["forget", () => http("forget", { rule: "*", key: "ann" })],
 ])("%s lifts a manual ban", async (_, lift) => {
   await code("block", "login", "ann", "forever");
   await lift();

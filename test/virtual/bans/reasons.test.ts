@@ -204,7 +204,7 @@ it.each(["plain", "hash"])("forget erases the reasons of a client, with KEY_DISP
   await advance(MINUTE);
   expect(listRowsWithSecret().length).toBeGreaterThan(3 * REGIONS.length);
 
-  expect(await at("CDG").http("forget", { key: ADDRESS })).toMatchObject({ complete: true });
+  expect(await at("CDG").http("forget", { rule: "*", key: ADDRESS })).toMatchObject({ complete: true });
   await advance(SECOND);
   expect(listRowsWithSecret()).toEqual([]);
 
@@ -219,7 +219,7 @@ it("forget erases the reasons of bans that have ended", async () => {
   await advance(MINUTE);
   expect(listRowsWithSecret()).not.toEqual([]);
 
-  expect(await at("CDG").http("forget", { key: ADDRESS })).toMatchObject({ complete: true });
+  expect(await at("CDG").http("forget", { rule: "*", key: ADDRESS })).toMatchObject({ complete: true });
   await advance(SECOND);
   expect(listRowsWithSecret()).toEqual([]);
 });
@@ -231,6 +231,6 @@ it("forget keeps the bans of other clients, with their reasons", async () => {
   }
   await advance(MINUTE);
 
-  await at("CDG").http("forget", { key: ADDRESS });
+  await at("CDG").http("forget", { rule: "*", key: ADDRESS });
   expect(Object.values(await readReasons())).toEqual(["a scraper", "a scraper"]);
 });

@@ -202,7 +202,7 @@ describe("an idempotency key", () => {
     await client.charge(request);
     await client.charge({ ...request, key: "bob" });
 
-    await api("forget", { key: "ann" });
+    await api("forget", { rule: "*", key: "ann" });
 
     expect(listKeyRows()).toHaveLength(1);
     expect(await client.charge({ ...request, key: "bob" })).toMatchObject({ duplicate: true });

@@ -47,7 +47,7 @@ it("a report on all customers has one row for each, if keys are stored", async (
 
 it("forget erases a customer's usage under all secrets, and no other customer's", async () => {
   const { code, http } = await spendUnderThreeSecrets();
-  expect(await http("forget", { key: "ann" })).toMatchObject({ complete: true });
+  expect(await http("forget", { rule: "*", key: "ann" })).toMatchObject({ complete: true });
   expect(await code("usage", "api", "ann")).toMatchObject({ allowed: 0 });
   expect((await http("usage?rule=api&by=month")).usage).toMatchObject([{ allowed: 50 }]);
 });
@@ -76,5 +76,5 @@ it("reports and erasures fail while KEY_SECRET_PREVIOUS cannot be read, and limi
   const { api, code } = await startBilling({ KEY_SECRET: SECOND, KEY_SECRET_PREVIOUS });
   expect(await code("limit", "api", "ann")).toMatchObject({ success: true });
   expect(await code("usage", "api", "ann")).toMatchObject({ code: "unavailable" });
-  expect(await api("forget", { key: "ann" })).toMatchObject({ status: 503 });
+  expect(await api("forget", { rule: "*", key: "ann" })).toMatchObject({ status: 503 });
 });

@@ -191,7 +191,7 @@ it("costs from a response and recorded usage follow the anchor, and forget erase
   await callApi(isolate, "/v1/record", { rule: "tokens", key: "dan", amount: 400, anchor });
   await expectAllowed("tokens", "dan", { anchor }, 430);
   await expectAllowed("tokens", "dan", { anchor, at: "2096-04-01" }, 0);
-  expect((await callApi(isolate, "/v1/forget", { key: "dan" })).body).toMatchObject({
+  expect((await callApi(isolate, "/v1/forget", { rule: "*", key: "dan" })).body).toMatchObject({
     complete: true,
     found: { usage: 1 },
   });

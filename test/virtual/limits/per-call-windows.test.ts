@@ -80,7 +80,7 @@ describe("calls with a window", () => {
     const options = { window: "3d" } as const;
     await second.limit("api", "carol", { ...options, cost: 3 });
     await site.advance(5 * SECOND);
-    expect(await operate("forget", { key: "carol" })).toMatchObject({
+    expect(await operate("forget", { rule: "*", key: "carol" })).toMatchObject({
       complete: true,
       found: { rules: ["api.3d"] },
     });
@@ -94,7 +94,9 @@ describe("calls with a window", () => {
     }
     await operate("set-count", { ...client, count: 3 });
     await site.advance(5 * SECOND);
-    expect(await operate("forget", { key: "frank" })).toMatchObject({ found: { rules: ["api.8d"] } });
+    expect(await operate("forget", { rule: "*", key: "frank" })).toMatchObject({
+      found: { rules: ["api.8d"] },
+    });
   });
 
   it("have bans that every isolate lists as active, and that prune leaves alone", async () => {

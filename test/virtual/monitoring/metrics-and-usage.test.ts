@@ -166,7 +166,7 @@ it.runIf(isFull)(
     for (const ip of [ann, bob]) {
       expect((await findClient(ip)).length).toBeGreaterThanOrEqual(2);
     }
-    const { status, body } = await api("forget", { key: ann, who: "Eve" });
+    const { status, body } = await api("forget", { rule: "*", key: ann, who: "Eve" });
     const anyNumber = expect.any(Number);
     expect([status, body]).toEqual([
       200,

@@ -147,7 +147,7 @@ it.each(["an unknown", "a banned"])("erasing %s client does not list it under a 
   if (kind === "a banned") {
     await isolate.limiter.block("credits", "ann", "1m");
   }
-  expect((await callApi(isolate, "/v1/forget", { key: "ann" })).status).toBe(200);
+  expect((await callApi(isolate, "/v1/forget", { rule: "*", key: "ann" })).status).toBe(200);
   expect((await callApi(isolate, "/v1/claims?rule=credits")).body).toMatchObject({ claims: [] });
   await site.advance(HOUR);
   if (kind === "an unknown") {

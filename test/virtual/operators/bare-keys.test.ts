@@ -137,7 +137,7 @@ describe("a bare API key", () => {
       { key: `header:x-api-key=${key}`, allowed: 2, rejected: 0 },
     ]);
     expect(await code("usage", "api", key)).toMatchObject({ allowed: 2 });
-    await http("forget", { key });
+    await http("forget", { rule: "*", key });
     await advance(SECOND);
     expect(await getStatus(key)).toBe(200);
   });

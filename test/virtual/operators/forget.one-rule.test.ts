@@ -48,11 +48,21 @@ it.each(WAYS)("%s erases one rule's customer, with its credits, override and ban
   expect(getSite().logs("audit").at(-1)).not.toHaveProperty("key");
 });
 
-it.each(WAYS)("%s refuses an unknown or missing rule", async (_, forget) => {
+it.each(WAYS)("%s refuses an unknown or missing rule, and all rules", async (_, forget) => {
   await buy("team", -5_000);
   expect(await forget("usr")).toMatchObject({ message: expect.stringMatching(/"usr".*user/) });
   expect(await forget(undefined as never)).toMatchObject({ message: expect.stringContaining("rule") });
+  expect(await forget("*")).toMatchObject({ message: expect.stringMatching(/rule.*"\*"/) });
   expect(await read("user")).toEqual(USER);
+});
+
+it("the route needs a rule", async () => {
+  await buy("team", -5_000);
+  expect(await api("forget", { key: "42" })).toMatchObject({
+    status: 400,
+    body: { detail: expect.stringContaining('the name of a rule, or "*" for all rules') },
+  });
+  expect([await read("user"), await read("team")]).toMatchObject([USER, { used: 300, usage: 300 }]);
 });
 
 it("the result says what was found", async () => {
@@ -98,28 +108,28 @@ const REFUSAL = {
   body: { detail: expect.stringContaining('paid credits under "team".') },
 };
 
-it("without a rule, the route erases nothing until no rule has credits", async () => {
-  expect(await api("forget", { key: "42" })).toMatchObject(REFUSAL);
+it("under all rules, the route erases nothing until no rule has credits", async () => {
+  expect(await api("forget", { rule: "*", key: "42" })).toMatchObject(REFUSAL);
   expect([await read("user"), await read("team")]).toEqual([USER, TEAM]);
 
   await api("forget", { key: "42", rule: "team" });
-  expect(await api("forget", { key: "42" })).toMatchObject({ status: 200 });
+  expect(await api("forget", { rule: "*", key: "42" })).toMatchObject({ status: 200 });
   expect([await read("user"), await read("team")]).toEqual([ERASED, ERASED]);
 });
 
 it("credits that a reservation holds are protected too, but spent ones are not", async () => {
   const { receipt } = await code("reserve", "team", "42", { cost: 5_700 });
-  expect(await api("forget", { key: "42" })).toMatchObject(REFUSAL);
+  expect(await api("forget", { rule: "*", key: "42" })).toMatchObject(REFUSAL);
   await code("settle", receipt);
-  expect(await api("forget", { key: "42" })).toMatchObject({ status: 200 });
+  expect(await api("forget", { rule: "*", key: "42" })).toMatchObject({ status: 200 });
 });
 
 it("the credits of a removed rule are protected, and can be erased by its name", async () => {
   await getSite().redeploy({ rules: { user: quota } });
   await api("forget", { key: "42", rule: "user" });
-  expect(await api("forget", { key: "42" })).toMatchObject(REFUSAL);
+  expect(await api("forget", { rule: "*", key: "42" })).toMatchObject(REFUSAL);
   expect(await api("forget", { key: "42", rule: "team" })).toMatchObject({
     body: { found: { rules: ["team"] } },
   });
-  expect(await api("forget", { key: "42" })).toMatchObject({ status: 200 });
+  expect(await api("forget", { rule: "*", key: "42" })).toMatchObject({ status: 200 });
 });

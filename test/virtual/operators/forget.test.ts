@@ -34,7 +34,7 @@ it("bills usage after the erasure, and drops earlier usage that was still in fli
   };
   await visitBoth("CDG", 5);
   await visitBoth("LHR", 6);
-  await http("forget", { key: ann });
+  await http("forget", { rule: "*", key: ann });
   await visitBoth("CDG", 4);
   await visitBoth("LHR", 3);
   await advance(MINUTE);
@@ -49,11 +49,17 @@ it("lists the rules under which it cannot derive the client's keys", async () =>
   const tenants = { rule: "tenants", key: ["header:x-tenant", "header:x-user"] };
   await visit("CDG", "/pages/a", ip, 3);
 
-  expect(await http("forget", { key: ip })).toMatchObject({ complete: false, unreached: [pages, tenants] });
-  expect(await http("forget", { key: `ip=${ip}` })).toMatchObject({ complete: false, unreached: [pages] });
+  expect(await http("forget", { rule: "*", key: ip })).toMatchObject({
+    complete: false,
+    unreached: [pages, tenants],
+  });
+  expect(await http("forget", { rule: "*", key: `ip=${ip}` })).toMatchObject({
+    complete: false,
+    unreached: [pages],
+  });
   expect(await http("inspect", { rule: "pages", key })).toMatchObject({ accounts: [{ count: 3 }] });
 
-  expect(await http("forget", { key })).toMatchObject({
+  expect(await http("forget", { rule: "*", key })).toMatchObject({
     found: { rules: ["pages"] },
     unreached: [{ rule: "billed", key: ["ip"] }],
   });
@@ -63,14 +69,14 @@ it("lists the rules under which it cannot derive the client's keys", async () =>
 it.each(["header:x-tenant=a&header:x-user=b", "key=ann"])(
   "reports the erasure of %s as complete",
   async (key) => {
-    expect(await http("forget", { key })).toMatchObject({ complete: true, unreached: [] });
+    expect(await http("forget", { rule: "*", key })).toMatchObject({ complete: true, unreached: [] });
   },
 );
 
 it("erases a key that a caller has named, even if it looks like a request's key", async () => {
   const key = "header:x-tenant=a&header:x-user=c";
   await http("acquire", { rule: "billed", key });
-  expect(await http("forget", { key })).toMatchObject({ found: { rules: ["billed"] } });
+  expect(await http("forget", { rule: "*", key })).toMatchObject({ found: { rules: ["billed"] } });
 });
 
 it("a collector without usage keeps an erasure's tombstone for a week", async () => {
@@ -82,7 +88,7 @@ it("a collector without usage keeps an erasure's tombstone for a week", async ()
   await site.startIsolate().fetch("/_onecount/v1/forget", {
     method: "POST",
     headers: { authorization: `Bearer ${token}`, "content-type": "application/json" },
-    body: JSON.stringify({ key: "203.0.113.1" }),
+    body: JSON.stringify({ rule: "*", key: "203.0.113.1" }),
   });
   const findTombstones = () =>
     new Set(site.objects("collector").map(({ storage }) => storage.rows.has("forgotten")));

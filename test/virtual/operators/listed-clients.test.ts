@@ -43,7 +43,7 @@ it.each(["LHR", "NRT"])("lists a client that was rejected in %s until it may ret
 
 it.each([
   ["reset", { rule: "api", key: IP }],
-  ["forget", { key: IP }],
+  ["forget", { rule: "*", key: IP }],
 ])("does not list a rejected client after %s", async (command, body) => {
   const { site, operator, list } = await exceedLimit("NRT");
   await site.advance(40 * SECOND);

@@ -168,7 +168,7 @@ it("forget asks no owner under a secret that the site has never used", async () 
   const countCalls = async (): Promise<number> => {
     const count = () => getSite().network.calls({ from: "isolate", to: "owner" }).length;
     const before = count();
-    await http("forget", { key: "203.0.113.9" });
+    await http("forget", { rule: "*", key: "203.0.113.9" });
     return count() - before;
   };
   const calls = await countCalls();

@@ -84,7 +84,7 @@ describe.each([
     await visit(ANN);
     await site.redeploy(CORE);
 
-    expect(await (await callApi("forget", { key: ANN })).json()).toMatchObject({ complete: true });
+    expect(await (await callApi("forget", { rule: "*", key: ANN })).json()).toMatchObject({ complete: true });
     expect([listStored(""), listStored(prefix)]).toEqual([[BOB], [BOB]]);
   });
 });
@@ -95,7 +95,7 @@ it("the other clients' usage is complete when the plug-in is back", async () => 
   await visit(BOB);
   await site.redeploy(CORE);
   await site.advance(5 * DAY);
-  await callApi("forget", { key: ANN });
+  await callApi("forget", { rule: "*", key: ANN });
 
   await site.redeploy({ objects: (scope) => scope });
   expect(await (await callApi("usage?rule=api")).json()).toMatchObject({

@@ -29,7 +29,9 @@ it.each([false, true])("forget erases a client, with usage = %s", async (usage) 
   const { site, isolate, limiter } = await start({ usage });
   await limiter.limit("api", "ann");
   await site.advance(MINUTE);
-  expect(await callApi(isolate, "forget", { key: "ann" })).toMatchObject({ found: { rules: ["api"] } });
+  expect(await callApi(isolate, "forget", { rule: "*", key: "ann" })).toMatchObject({
+    found: { rules: ["api"] },
+  });
   expect(await limiter.peek("api", "ann")).toMatchObject({ remaining: 100 });
   if (usage) {
     expect(await limiter.usage("api", "ann")).toMatchObject({ allowed: 0 });

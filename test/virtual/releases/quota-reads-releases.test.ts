@@ -39,7 +39,7 @@ describe.skipIf(PREVIOUS === undefined)("beside 0.11.0", () => {
     const { code, api } = await start(undefined, PREVIOUS);
     await code("topUp", "team", "42", 500, { carryOver: true });
     await code("limit", "user", "42");
-    expect(await api("forget", { key: "42" })).toMatchObject({ status: 400 });
+    expect(await api("forget", { rule: "*", key: "42" })).toMatchObject({ status: 400 });
     expect(await code("forget", "user", "42")).toMatchObject({ complete: true });
     expect([await code("peek", "user", "42"), await code("peek", "team", "42")]).toMatchObject([
       { used: 0 },

@@ -208,7 +208,7 @@ it("names the keys that it could not erase", async () => {
   const { code, stderr } = await probe({ errors: { "/v1/forget": [503, ""] } });
   expect(code).toBe(1);
   expect(stderr).toMatch(
-    /could not erase (onecount-probe-\w{16}-\w+[,.] ){4}Pass each key to POST \/v1\/forget/,
+    /could not erase (onecount-probe-\w{16}-\w+[,.] ){4}Pass the rule and each key to POST \/v1\/forget/,
   );
 });
 
