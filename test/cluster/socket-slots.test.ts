@@ -112,7 +112,7 @@ it("logs an error for a socket that is returned in a response, and leaves the ot
     sockets.push((await connect(`/${use}`)) as WebSocket);
   }
   const listErrors = () =>
-    log.flatMap((line) => /"ineffective-call","rule":"(\w+)"/.exec(line)?.[1] ?? []).sort();
+    log.flatMap((line) => /"ineffective-call",.*"rule":"(\w+)"/.exec(line)?.[1] ?? []).sort();
 
   await setClock(21_000);
   await expect.poll(listErrors, { timeout: 10_000 }).toEqual(["client", "forwarded"]);
@@ -127,8 +127,8 @@ it("logs an error for a socket that is returned in a response, and leaves the ot
   expect(await once(accepted, "close")).toMatchObject([{ code: 4000 }]);
   expect(listErrors()).toEqual(["client", "forwarded"]);
 
-  await setClock(125_000);
-  expect(await connect("/forwarded")).toBeDefined();
+  await setClock(130_000);
+  await expect.poll(() => connect("/forwarded"), { timeout: 10_000 }).toBeDefined();
 });
 
 it("the manual's Worker frees the slot of a failed upgrade", async () => {

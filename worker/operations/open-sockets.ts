@@ -33,7 +33,7 @@ export function countSocket(socket: OpenSocket, until: number): void {
 export function decideWithoutOwner(counter: Counter, ctx: WaitUntilContext): RuleVerdict {
   const { rule, hash } = counter;
   const now = epochMs(Date.now());
-  if (counter.readBan(now) === "banned") {
+  if (counter.record?.lease.blocks.isBanned(now)) {
     return { ...createFallbackVerdict(rule, false), reason: "blocked" };
   }
   if (rule.onFailure === "closed" || !canCall(ctx, now)) {

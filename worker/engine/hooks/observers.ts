@@ -2,7 +2,6 @@
  * Chooses the observers of a decision. Limiters that handlers create with equal options share one configuration, which has
  * the observers of the first. Those may use the variables of the first request, so each call brings its limiter's own.
  */
-import type { WaitUntilContext } from "../owners/wait-until.ts";
 import type { Observer } from "./plugin.ts";
 
 type Observers = readonly Observer[];
@@ -28,7 +27,7 @@ export function pairObservers(own: Observers | undefined, shared: Observers): Ca
 }
 
 /** The service binding and another limiter's HTTP API bring no observers for these rules. */
-export function selectObservers(shared: Observers, { observers }: WaitUntilContext): Observers {
+export function selectObservers(shared: Observers, observers: CallObservers | undefined): Observers {
   if (observers?.shared === shared) {
     return observers.own;
   }

@@ -141,7 +141,7 @@ export class PluginRunner {
   #notifyObservers(decision: CallDecision, request: DecidedRequest, now: EpochMs): void {
     try {
       const copied = Promise.resolve(buildDecisionEvent(this.#clients, decision, request, now));
-      for (const observer of selectObservers(this.#observers, request.ctx)) {
+      for (const observer of selectObservers(this.#observers, request.ctx.observers)) {
         request.ctx.waitUntil(
           copied
             .then((event) => observer.onDecision(event, this.#observerEnv))
