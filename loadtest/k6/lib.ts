@@ -130,7 +130,7 @@ export function getClientAddress({ run }: Run, client: number): string {
 
 /**
  * Sends one request, and counts its result.
- * @param tags added to the metric `admitted`
+ * @param tags added to the metrics `admitted` and `denied`
  * @param target replaces the script's method and path
  */
 export async function send(
@@ -148,7 +148,7 @@ export async function send(
   if (status === 200) {
     admitted.add(1, tags);
   } else if (status === 429) {
-    denied.add(1);
+    denied.add(1, tags);
   } else {
     unexpectedStatus.add(1, { status: String(status) });
   }

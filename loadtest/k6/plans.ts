@@ -12,6 +12,8 @@ export interface RuleSettings {
   readonly grace?: "auto";
   /** The number of owners that the rule's clients share. By default, each claimed client has its own. */
   readonly owners?: number;
+  /** True if the rule sets only its limit and its window. The other fields then have to state the defaults. */
+  readonly isDefault?: true;
 }
 
 export interface Plan extends RuleSettings {
@@ -49,6 +51,11 @@ export const PLANS = {
   steady: {
     ...base,
     description: "many clients below the limit, so that none is rejected",
+    isDefault: true,
+    limit: 100,
+    windowSeconds: 60,
+    algorithm: "sliding-window",
+    grace: "auto",
     rate: 50,
     seconds: 20,
   },

@@ -71,8 +71,8 @@ export function createReport({ counters, state, plan, soak, ...run }: RunResult)
 }
 
 /**
- * Uses the script's counter `excess`, or else its counters for each client. A script with neither has only one client,
- * or no client over the limit.
+ * Uses the script's counter `excess`, or else its counters for each client. Any other script spreads its requests
+ * evenly over the clients in its counter `clients`, or has only one client.
  */
 function getOvershoot(counters: ReadonlyMap<string, number>, quota: number): number {
   const own = counters.get("excess");
@@ -84,7 +84,7 @@ function getOvershoot(counters: ReadonlyMap<string, number>, quota: number): num
   if (clients.length > 0) {
     return clients.reduce((sum, [, admitted]) => sum + getExcess(admitted), 0);
   }
-  return (counters.get("denied") ?? 0) === 0 ? 0 : getExcess(counters.get("admitted") ?? 0);
+  return Math.max(0, (counters.get("admitted") ?? 0) - quota * (counters.get("clients") ?? 1));
 }
 
 export function formatReport(report: LimiterReport): string {
@@ -99,7 +99,7 @@ export function formatReport(report: LimiterReport): string {
     ["waited", `${(100 * report.waitedShare).toFixed(1)} % (${formatNumber(report.waited)}) for an owner`],
     [
       "overshoot",
-      `${formatNumber(report.excess)} beyond the limit. The maximum is ${bound} per client and window, and the run touched ${formatCount(windows, "window")}`,
+      `${formatNumber(report.excess)} beyond the limit. The maximum is ${bound - limit} per client and window, and the run touched ${formatCount(windows, "window")}`,
     ],
     ...(report.soak === undefined ? [] : formatSoakRows(report.soak)),
   ];

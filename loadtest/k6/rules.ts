@@ -12,13 +12,15 @@ const MARGIN_SECONDS = 10;
 const createRule = (plan: RuleSettings) => ({
   match: { path: plan.path, methods: [plan.method] },
   limit: plan.limit,
-  threshold: plan.threshold,
   window: `${plan.windowSeconds}s`,
-  algorithm: plan.algorithm,
-  grace: plan.grace ?? 0,
+  ...(plan.isDefault !== true && {
+    threshold: plan.threshold,
+    algorithm: plan.algorithm,
+    grace: plan.grace ?? 0,
+    // All clients have the same windows, so that a script knows how many a run touches.
+    align: "clock",
+  }),
   ...(plan.owners !== undefined && { owners: plan.owners }),
-  // All clients have the same windows, so that a script knows how many a run touches.
-  align: "clock",
   // A slow machine must not trigger `on_failure`, to which the maximum does not apply.
   deadline: "10s",
 });

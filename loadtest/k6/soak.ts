@@ -25,10 +25,12 @@ import { SOAK_LOGIN } from "./plans.ts";
 
 export { setup };
 
-const { threshold, bound, windows, rate, seconds } = readPlan("soak");
+const { limit, threshold, bound, windows, rate, seconds } = readPlan("soak");
 const HEAVY_CLIENTS = 10;
 /** The sequential requests of a heavy client at each POP. */
 const HEAVY_REQUESTS = 3;
+/** The requests of each heavy client during the run, at the least. */
+const HEAVY_TOTAL = Math.floor((rate * seconds) / HEAVY_CLIENTS) * HEAVY_REQUESTS * POPS.length;
 /** The new clients in each iteration. */
 const NEW_CLIENTS = 6;
 /** One in this many new clients is an attacker, and one in `BUSY_VISITOR_EVERY` is a busy visitor. */
@@ -43,6 +45,9 @@ const GUESSES = 2 * ATTACKER_BOUND + 2;
  * memory is measured.
  */
 const SECONDS_EACH = 5;
+
+/** Tags the requests of the clients that stay below their limit. */
+const VISITOR = { visitor: "yes" };
 
 const admittedPerAttacker = new Trend("admitted_per_attacker");
 
@@ -60,10 +65,11 @@ export const options: Options = {
     ...Object.fromEntries(
       Array.from({ length: HEAVY_CLIENTS }, (_, client) => [
         `admitted{client:${client}}`,
-        [`count<=${bound * windows}`],
+        [`count<=${bound * windows}`, `count>=${Math.min(limit, HEAVY_TOTAL)}`],
       ]),
     ),
-    admitted_per_attacker: [`max<=${2 * ATTACKER_BOUND}`],
+    "denied{visitor:yes}": ["count==0"],
+    admitted_per_attacker: [`max<=${2 * ATTACKER_BOUND}`, "min>=1"],
   }),
 };
 
@@ -96,14 +102,14 @@ function runNewClient(address: string, number: number): Promise<void> {
 async function runVisitor(address: string, number: number): Promise<void> {
   const pop = getPop(number);
   for (let page = 1; page < threshold; page += 1) {
-    await send("soak", pop, address);
+    await send("soak", pop, address, VISITOR);
   }
 }
 
 async function runBusyVisitor(address: string, number: number): Promise<void> {
   const pop = getPop(number);
   for (let page = 1; page <= threshold + 1; page += 1) {
-    await send("soak", pop, address);
+    await send("soak", pop, address, VISITOR);
   }
 }
 

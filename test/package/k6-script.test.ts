@@ -56,6 +56,7 @@ const WORKER = `
       const [, route, seconds] = new URL(request.url).pathname.split("/");
       if (route === "limited") return limited.fetch(request, env, ctx);
       if (route === "no-limiter") return new Response("ok");
+      if (route === "no-quota") return new Response(null, { status: 429, headers: { "Retry-After": "86400" } });
       const times = (arrivals[seconds] ??= []);
       const isAllowed = times.push(Date.now()) === 1 || times[2] - times[1] >= 1000 * seconds;
       const otherRule = { "RateLimit-Policy": '"other";q=9;w=60', RateLimit: '"other";r=7;t=60' };
@@ -134,6 +135,7 @@ describe.skipIf(typeof k6 === "string" && !process.env.K6)("the k6 script", () =
     ["a window that is too long", "/limited", { WINDOW: "7d" }, "the window is 604800 s: got 86400 s"],
     ["a bucket's window that is too short", "/limited/bucket", { WINDOW: "12h" }, "the window is 43200 s"],
     ["a handler without a limiter", "/no-limiter", {}, "at most 20 allowed: got 40. No request got 429"],
+    ["a limiter that rejects everything", "/no-quota", {}, "at least 20 allowed: got 0"],
     ["an early Retry-After", "/retry/86400", { LIMIT: "1" }, "a retry after 1 s is allowed"],
     ["a server error", "/limited", { BODY: "fail" }, "no network or server error"],
   ])("fails for %s", async (_, path, settings, check) => {
