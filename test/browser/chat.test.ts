@@ -241,6 +241,25 @@ describeInBrowser("the chat", () => {
     expect(await waitForMessages(window, 1)).toEqual(["Still there?"]);
   });
 
+  it("keeps unsent messages while the user has to log in again, and then delivers them", async (test) => {
+    const { page } = await logIn(test, getUrl("LHR"), "kim");
+    // A server that has restarted without its data does not know the login either.
+    await page.context().clearCookies();
+    await chat.kill("kim");
+    await page.waitForSelector("#enter:not([hidden])");
+    await send(page, [
+      ["kim", "first"],
+      ["kim", "second"],
+    ]);
+    await page.waitForSelector("#notice:not(:empty)");
+    expect(await page.textContent("#notice")).toBe("Please log in again. Your message will then be sent.");
+
+    await page.fill("[name=password]", "kim has a secret");
+    await page.keyboard.press("Enter");
+    await waitForLogin(page);
+    expect(await waitForMessages(page, 2)).toEqual(["first", "second"]);
+  });
+
   it("shows markup as text, and reports an unknown recipient and a name that is taken", async (test) => {
     const { page, problems } = await logIn(test, getUrl("LHR"), "ivy");
     const markup = '<img src="/x" onerror="document.title = 1"><b>bold</b> & more';

@@ -28,8 +28,10 @@ function show(isIn) {
 
 /** The id of the last message that this tab has received. */
 let last = 0;
+let isListening = false;
 
 function listen() {
+  isListening = true;
   const url = new URL(`/${me}/inbox?after=${last}`, location.href);
   const socket = new WebSocket(url.href.replace(/^http/, "ws"));
   let isAlive = true;
@@ -49,6 +51,10 @@ function listen() {
     // Code 4401 means that the user is not logged in.
     if (code !== 4401) return end();
     clearInterval(pulse);
+    isListening = false;
+    // A server that has lost its data numbers its messages from 1 again.
+    last = 0;
+    list.replaceChildren();
     show(false);
   };
   socket.onmessage = ({ data }) => {
@@ -129,10 +135,13 @@ async function send() {
     } else if (reply === undefined || reply.status >= 500) {
       showNotice("The server is not responding. Your message will be sent when it is back.");
       await wait(1_000);
+    } else if (reply.status === 401) {
+      showNotice("Please log in again. Your message will then be sent.");
+      show(false);
+      break;
     } else {
       outbox.acknowledge(number);
       showNotice(`“${message.text}” was not sent: ${reply.error}`);
-      if (reply.status === 401) show(false);
       // Leave time to read the error before the next message replaces it.
       if (outbox.next !== undefined) await wait(5_000);
     }
@@ -169,6 +178,15 @@ enter.addEventListener("submit", async (event) => {
   }
   const { name, error } = await read(reply);
   if (!reply.ok) return showNotice(error);
+  // A reload would lose the unsent messages.
+  if (name === me && outbox.next !== undefined) {
+    field("password").value = "";
+    // The old connection still has the old login.
+    line?.close();
+    show(true);
+    if (!isListening) listen();
+    return send();
+  }
   history.replaceState(null, "", `#${name}`);
   location.reload();
 });
