@@ -1,5 +1,6 @@
 /** The faults that `POST /api/fault` injects, and their parser. */
 
+import { COLLECTORS, type CollectorId } from "../../plugins/usage/logic/collectors.ts";
 import { REGIONS, type Region } from "../../shared/places/region.ts";
 
 /** The far end of a POP's link: all owners, or the hub of its region. */
@@ -16,6 +17,7 @@ export type NextCall = (typeof NEXT_CALLS)[number];
 export type Fault =
   | { readonly kind: "kill"; readonly rule: string; readonly key: string }
   | { readonly kind: "kill-hub"; readonly region: Region }
+  | { readonly kind: "stop-collector"; readonly rule: string; readonly id: CollectorId }
   | { readonly kind: "cut"; readonly link: LinkName }
   | { readonly kind: "delay"; readonly link: LinkName; readonly delayMs: number }
   | { readonly kind: "next"; readonly link: LinkName; readonly next: NextCall }
@@ -34,10 +36,11 @@ const SKEW_ALL_MS_MAX = 604_800_000;
 const ALLOWED =
   'allowed: {"kill":"owner","rule":"…","key":"ip=…"}, {"kill":"hub","region":"weur"}, {"cut":["LHR","owner"]}, {"cut":["LHR","hub"]}, ' +
   '{"delayMs":800,"link":["LHR","owner"]}, {"next":"lost","link":["LHR","owner"]}, {"skewMs":900,"pop":"LHR"}, {"skewMs":600000}, ' +
-  '{"heal":true}';
+  '{"stopCollector":"b","rule":"…"}, {"heal":true}';
 /** The allowed fields of each fault, by the field that identifies the fault. */
 const FIELDS: Readonly<Record<string, readonly string[]>> = {
   kill: ["kill", "rule", "key", "region"],
+  stopCollector: ["stopCollector", "rule"],
   cut: ["cut"],
   delayMs: ["delayMs", "link"],
   next: ["next", "link"],
@@ -78,6 +81,8 @@ function parseKind(kind: string, fields: ReadonlyMap<string, unknown>, pops: rea
   switch (kind) {
     case "kill":
       return parseKill(fields);
+    case "stopCollector":
+      return parseStopCollector(fields);
     case "heal":
       return fields.get("heal") === true
         ? { ok: true, fault: { kind: "heal" } }
@@ -128,6 +133,20 @@ function parseKillHub(fields: ReadonlyMap<string, unknown>): ParsedFault {
     );
   }
   return { ok: true, fault: { kind: "kill-hub", region } };
+}
+
+function parseStopCollector(fields: ReadonlyMap<string, unknown>): ParsedFault {
+  const [given, rule] = [fields.get("stopCollector"), fields.get("rule")];
+  const id = COLLECTORS.find((known) => known === given);
+  if (id === undefined) {
+    return invalid(
+      `"stopCollector" is ${formatValue(given)}; allowed: ${COLLECTORS.map(formatValue).join(", ")}`,
+    );
+  }
+  if (typeof rule !== "string" || rule === "") {
+    return invalid(`"rule" is ${formatValue(rule)}; allowed: the name of a rule`);
+  }
+  return { ok: true, fault: { kind: "stop-collector", rule, id } };
 }
 
 function parseDelay(fields: ReadonlyMap<string, unknown>, pops: readonly string[]): ParsedFault {

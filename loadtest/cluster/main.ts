@@ -11,7 +11,7 @@ const HELP = `npm start -- [options]
 Starts a local cluster. Each POP is a separate Worker, with the network latency of its city.
 The dashboard and the API are on --port, and the POPs on the following ports. Press Ctrl-C to stop.
 
-  --rules FILE      a rules.json or wrangler.toml with the rules (default: the repository's, and one for the demo at /demo)
+  --rules FILE      a rules.json or wrangler.toml with the rules (default: the repository's, and the demo's at /demo and /usage)
   --pops CODES      comma-separated IATA codes (default: ${DEFAULT_POPS.join(",")})
                     or the city codes CHI, LON, NYC, PAR, TYO
   --port PORT       port of the dashboard (default: ${DEFAULT_PORT})
@@ -22,11 +22,13 @@ The dashboard and the API are on --port, and the POPs on the following ports. Pr
 
 The dashboard opens on a demo, and can send requests and inject faults. Its API does the same:
 POST /api/send {"pop":"LHR","ip":"203.0.113.9","path":"/login","method":"POST","count":20,"perSecond":10}
-GET /api/state shows every POP and owner. GET /api/traffic counts the calls to owners. POST /api/fault injects a fault:
+GET /api/state shows every POP and owner. GET /api/traffic counts the calls to owners.
+GET /api/collectors?rule=usage shows the usage that each collector has stored. POST /api/fault injects a fault:
   {"kill":"owner","rule":"…","key":"ip=203.0.113.9"}   drops an owner's memory
   {"cut":["LHR","owner"]}   {"cut":["LHR","hub"]}      cuts a POP off from the owners, or from its hub
   {"delayMs":800,"link":["TYO","owner"]}               adds 800 ms to each direction of a link
-  {"heal":true}                                        restores every link, and removes all delays
+  {"stopCollector":"b","rule":"usage"}                 stops one of a rule's two collectors of usage records
+  {"heal":true}                                        restores every link and collector, and removes all delays
 The admin API is under /v1 on the same port. Its token is "local", unless the environment sets ADMIN_TOKEN:
   curl -H 'Authorization: Bearer local' http://127.0.0.1:8787/v1/rules
 `;

@@ -19,6 +19,7 @@ export const buildPageInfo = (pops: readonly Pop[], rules: readonly Rule[], toke
   pops: pops.map(({ name, city }) => ({ name, city: city.name })),
   targets: rules.flatMap((rule) => findExampleRequest(rule) ?? []),
   demo: findDemoRule(pops, rules),
+  usage: rules.filter(suitsCollectorStep).flatMap((rule) => findExampleRequest(rule) ?? [])[0],
 });
 
 /** Returns a request that the rule matches, or `undefined` if that takes more than a path and a method. */
@@ -79,3 +80,12 @@ const suitsDemo = (rule: Rule): boolean =>
   (rule.lease === 0 && rule.claimsLate !== true
     ? rule.limit <= DEMO_LIMIT_MAX
     : rule.limit * getClaimFraction(rule) <= rule.threshold);
+
+/** Whether isolates record the usage of a client's first request themselves, as one unit. */
+const suitsCollectorStep = (rule: Rule): boolean =>
+  rule.usage === true &&
+  rule.threshold > DEMO_THRESHOLD_MAX &&
+  rule.cost === 1 &&
+  rule.costBy === undefined &&
+  rule.costAfter === undefined &&
+  rule.count === undefined;

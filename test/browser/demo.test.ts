@@ -179,6 +179,39 @@ describeInBrowser("the demo", { shuffle: false }, () => {
     expect(opened.problems).toEqual([]);
   });
 
+  it("stops a collector in step 4, which then differs from the other until a report repairs it", async () => {
+    const readings: Promise<unknown>[] = [];
+    page.on("response", (response) => {
+      if (response.url().includes("/api/collectors")) {
+        readings.push(response.json());
+      }
+    });
+    // The report is held back, so that the test can read both collectors after the restart.
+    const beforeReport = Promise.withResolvers<unknown>();
+    await page.route(
+      "**/v1/usage?*",
+      async (route) => {
+        const read = () => fetchFromCluster("collectors?rule=usage");
+        beforeReport.resolve([await read(), await read()]);
+        await route.continue();
+      },
+      { times: 1 },
+    );
+
+    await click(page, "Run step 4");
+    expect(await beforeReport.promise).toEqual(Array(2).fill({ a: 4, b: 0 }));
+    await waitForText(
+      page.locator(".steps li").nth(3).locator(".result"),
+      "While B was stopped, A had stored 4 requests, and B 0. After the restart and a report, A has 4, and B has 4.",
+    );
+    expect(await readings.at(-1)).toEqual({ a: 4, b: 4 });
+
+    const other = await openPage(cluster.url);
+    await other.page.getByRole("link", { name: "Usage", exact: true }).click();
+    await other.page.getByRole("row").filter({ hasText: ip }).waitFor();
+    expect(opened.problems).toEqual([]);
+  });
+
   itIsUsable([PHONE_DARK, PHONE, WIDE_DARK, WIDE], (appearance) => expectUsable(opened, appearance, "demo"));
 });
 

@@ -1,9 +1,11 @@
 /**
- * The cluster's control API. `/api/state` and `/api/traffic` show its state. `/api/send` generates traffic, and
- * `/api/fault` injects faults.
+ * The cluster's control API. `/api/state`, `/api/traffic` and `/api/collectors` show its state.
+ * `/api/send` generates traffic, and `/api/fault` injects faults.
  */
 import { AutoRouter, type IRequest } from "itty-router";
+import type { StoredUsage } from "../../../plugins/dashboard/page/demo/cluster-info.ts";
 import { CLUSTER_PAGE_HEADERS } from "../../../plugins/dashboard/page-headers.ts";
+import { type CollectorId, getCollectorName } from "../../../plugins/usage/logic/collectors.ts";
 import type { CommandResult } from "../../../shared/protocol/commands.ts";
 import { NOT_FOUND_MESSAGE } from "../../../shared/protocol/not-found.ts";
 import { escapeUnsafe, quote } from "../../../shared/quote.ts";
@@ -15,7 +17,7 @@ import { setClock } from "./clock.ts";
 import { type CoreEnv, getInspection } from "./env.ts";
 import { isConnected } from "./hub-link.ts";
 import { getLink, restoreAll } from "./links.ts";
-import { getAnnouncementCount } from "./objects.ts";
+import { getAnnouncementCount, stoppedCollectors } from "./objects.ts";
 import { owners, pops } from "./placement.ts";
 import { problem } from "./problem.ts";
 import { getTraffic } from "./traffic.ts";
@@ -36,6 +38,7 @@ router
   .get("/api/state", async (...[, env]: Handler) => noStore(toEscapedJson(await getState(env))))
   .get("/api/traffic", () => noStore(Response.json(getTraffic())))
   .get("/api/waiting", async (...[, env]: Handler) => noStore(Response.json(await getWaiting(env))))
+  .get("/api/collectors", getStoredUsage)
   .post("/api/fault", injectFault)
   .post("/api/send", send)
   // Only the launcher calls this, because a Worker cannot run a timer between requests.
@@ -95,6 +98,17 @@ async function getWaiting(env: CoreEnv): Promise<ClusterWaiting> {
   return { pops: await Promise.all(backlogs) };
 }
 
+async function getStoredUsage(...[{ query }, env]: Handler): Promise<Response> {
+  const { rule } = query;
+  if (typeof rule !== "string" || rule === "") {
+    return problem(400, `"rule" is ${quote(rule)}; allowed: the name of a rule`);
+  }
+
+  const read = (id: CollectorId): Promise<number> =>
+    env.KEY_OWNER.getByName(getCollectorName(rule, id)).readStoredUsage();
+  return noStore(Response.json({ a: await read("a"), b: await read("b") } satisfies StoredUsage));
+}
+
 async function getOwnerStates(env: CoreEnv): Promise<CommandResult[]> {
   const rows = await Promise.all([...owners.keys()].map((name) => inspectOwner(env, name)));
   return rows.flat().sort((a, b) => a.rule.localeCompare(b.rule) || a.key.localeCompare(b.key));
@@ -144,6 +158,9 @@ async function injectFault(...[request, env]: Handler): Promise<Response> {
         .die()
         .catch(() => undefined);
       return Response.json({ kill: "hub", region: fault.region });
+    case "stop-collector":
+      stoppedCollectors.add(getCollectorName(fault.rule, fault.id));
+      return Response.json({ stopCollector: fault.id, rule: fault.rule });
     case "cut":
       getLink(fault.link).break();
       return Response.json({ cut: fault.link });
@@ -162,6 +179,7 @@ async function injectFault(...[request, env]: Handler): Promise<Response> {
       return Response.json({ skewMs: fault.skewMs, pop: fault.pop });
     case "heal":
       restoreAll();
+      stoppedCollectors.clear();
       await setClocks(env, 0);
       return Response.json({ heal: true });
   }

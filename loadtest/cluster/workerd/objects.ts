@@ -4,8 +4,11 @@
  */
 
 import type { AccuracyStats } from "../../../plugins/accuracy/logic/messages.ts";
+import { Collector } from "../../../plugins/usage/collector.ts";
+import { toEpochHour } from "../../../plugins/usage/logic/parts.ts";
 import { KeyOwner, RegionHub } from "../../../presets/objects.ts";
 import { REGIONS } from "../../../shared/places/region.ts";
+import { epochMs } from "../../../shared/time.ts";
 import { Exchange, getLink, type Link, LinkError } from "./links.ts";
 import { owners, ownerToHubMs, placeOwner, toOwnerMs } from "./placement.ts";
 import { OVERLOADED } from "./pop-protocol.ts";
@@ -29,6 +32,12 @@ let announcements = 0;
 /** Returns the number of announcements since the start. */
 export const getAnnouncementCount = (): number => announcements;
 
+/** The names of the collectors that refuse all calls. */
+export const stoppedCollectors = new Set<string>();
+const COLLECTOR_METHODS = ["used", "usageSince", "usage", "storeHeldUsage", "finalUsage"] as const;
+/** How far back `readStoredUsage` looks. */
+const STORED_HOURS = 7 * 24;
+
 const getName = (ctx: DurableObjectState): string => {
   if (ctx.id.name === undefined) {
     throw new Error("the cluster's Durable Objects must be addressed by name");
@@ -46,6 +55,28 @@ async function loseReply(link: Link): Promise<never> {
 export class ClusterKeyOwner extends KeyOwner {
   constructor(ctx: DurableObjectState, env: OwnerEnv) {
     super(ctx, withDistantHubs(getName(ctx), env));
+  }
+
+  static {
+    for (const name of COLLECTOR_METHODS) {
+      Object.defineProperty(ClusterKeyOwner.prototype, name, {
+        configurable: true,
+        writable: true,
+        value(this: ClusterKeyOwner, ...args: unknown[]): unknown {
+          if (stoppedCollectors.has(getName(this.ctx))) {
+            throw new Error("the collector was stopped by /api/fault");
+          }
+          return Reflect.apply(KeyOwner.prototype[name], this, args);
+        },
+      });
+    }
+  }
+
+  /** Sums the usage in a collector's storage. Unlike a report, this fetches nothing from the other collector. */
+  readStoredUsage(): number {
+    const to = toEpochHour(epochMs(Date.now())) + 1;
+    const rows = new Collector(this.ctx.storage.sql).read({ from: to - STORED_HOURS, to, by: "hour" });
+    return rows.reduce((sum, [, , allowed, rejected]) => sum + allowed + rejected, 0);
   }
 
   /** Calls `ask` over a POP's link, with half the round trip in each direction. */

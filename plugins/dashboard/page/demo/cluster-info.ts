@@ -26,6 +26,14 @@ export interface ClusterInfo {
   readonly targets: readonly ExampleRequest[];
   /** The rule for the demo, or a message that explains why no rule is suitable. */
   readonly demo: DemoRule | string;
+  /** The rule for the demo's last step, which records usage. Without such a rule, the demo omits that step. */
+  readonly usage?: ExampleRequest | undefined;
+}
+
+/** The response to `GET /api/collectors`: the requests that each of a rule's two collectors has stored. */
+export interface StoredUsage {
+  readonly a: number;
+  readonly b: number;
 }
 
 /**

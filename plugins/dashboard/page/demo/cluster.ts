@@ -1,6 +1,6 @@
 /** The dashboard's connection to the local cluster. It does not exist in production. */
 import { fetchJson } from "../admin.ts";
-import type { ClusterInfo, SendTrafficRequest, SendTrafficResult } from "./cluster-info.ts";
+import type { ClusterInfo, SendTrafficRequest, SendTrafficResult, StoredUsage } from "./cluster-info.ts";
 
 export class Cluster {
   readonly info: ClusterInfo;
@@ -41,6 +41,10 @@ export class Cluster {
       owner: owner?.claimedBy || undefined,
       count: owner?.count ?? 0,
     };
+  }
+
+  async fetchStoredUsage(rule: string): Promise<StoredUsage> {
+    return (await fetchJson(`${this.#base}api/collectors?${new URLSearchParams({ rule })}`)) as StoredUsage;
   }
 
   #post(path: string, body: object): Promise<unknown> {

@@ -4,6 +4,7 @@
  *   1  Requests go to two POPs and stay below the threshold at each, so they are counted locally.
  *   2  The request that reaches the threshold claims the client.
  *   3  From then on all POPs forward to the owner, so the limit and the block apply everywhere.
+ *   4  A collector of usage records misses requests, and then fetches them from the other one (`collectors.ts`).
  *
  * Every result that the demo shows is derived from the cluster's responses and state, and none is scripted.
  */
@@ -12,6 +13,7 @@ import { pluralize } from "../format.ts";
 import { formatList } from "../phrases.ts";
 import type { Cluster, ClusterClientState } from "./cluster.ts";
 import type { DemoRule } from "./cluster-info.ts";
+import { type CollectorStep, compareCollectors, sleep } from "./collectors.ts";
 
 /** The maximum number of checks for whether an announcement has reached all POPs. */
 const POLLS_MAX = 60;
@@ -30,12 +32,12 @@ export interface DemoRequest {
 export interface DemoOptions {
   readonly cluster: Cluster;
   readonly rule: DemoRule;
+  /** `undefined` if no rule of the cluster records usage. */
+  readonly usage: CollectorStep | undefined;
   /** The pause after each request, so that the user can follow. */
   readonly pauseMs: number;
   onChange(): void;
 }
-
-const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
 /** The number of requests that step 1 sends to the first and to the second POP. */
 export const getLocalCounts = ({ threshold }: DemoRule): readonly [number, number] => [
@@ -64,7 +66,13 @@ export class Demo {
 
   /** Runs the next step. Rejects with a message for the user. */
   async runStep(): Promise<void> {
-    const steps = [() => this.#countLocally(), () => this.#claim(), () => this.#forwardAndBlock()];
+    const { cluster, usage } = this.#options;
+    const steps = [
+      () => this.#countLocally(),
+      () => this.#claim(),
+      () => this.#forwardAndBlock(),
+      usage && (() => compareCollectors(cluster, usage, this.ip)),
+    ];
     const step = steps[this.results.length];
     if (step !== undefined) {
       this.results.push(await step());

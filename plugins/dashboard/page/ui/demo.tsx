@@ -1,19 +1,22 @@
-/** The demo of the local cluster: three steps, the map, and the decision for each request. */
+/** The demo of the local cluster: its steps, the map, and the decision for each request. */
 import type { ComponentChildren, VNode } from "preact";
 import { useState } from "preact/hooks";
 import { formatKey } from "../../../../shared/keys/display.ts";
+import { fetchRoute } from "../admin.ts";
 import type { SelectedClient } from "../clients/selected-client.ts";
 import type { Cluster } from "../demo/cluster.ts";
 import type { DemoRule } from "../demo/cluster-info.ts";
 import { Demo, type DemoRequest, getLocalCounts } from "../demo/demo.ts";
 import { pluralize } from "../format.ts";
 import { formatQuota } from "../phrases.ts";
+import { fetchUsage } from "../traffic/usage-report.ts";
 import { Card, type Column, Empty, ErrorText, Icon, Pill, Table } from "./common.tsx";
 import { useDashboard, useTask } from "./context.ts";
 import { buildForwardArcs, type PopBadge, TrafficMap, WorldMap } from "./map.tsx";
 import { DECISION_LABELS, FaultsCard, SendCard, useSender } from "./sandbox.tsx";
 
 const REQUEST_PAUSE_MS = 450;
+const DAY_MS = 86_400_000;
 
 const formatOrdinal = (number: number): string =>
   ["first", "second", "third", "fourth"][number - 1] ?? `${number}th`;
@@ -172,6 +175,11 @@ const REQUEST_COLUMNS: readonly Column<DemoRequest & { readonly number: number }
   },
 ];
 
+const COLLECTOR_STEP = [
+  "Two collectors check each other",
+  "Another rule records usage in the collectors A and B. B is stopped, and each POP gets a request, which it reports within 10 seconds. B then restarts, and fetches the missing usage from A.",
+] as const;
+
 function describeSteps(
   cluster: Cluster,
   rule: DemoRule,
@@ -192,6 +200,7 @@ function describeSteps(
       "All POPs forward, then block together",
       `The owner now approves every request, directly or in advance through a lease. After ${rule.limit} in total, the owner tells all POPs to reject the client.`,
     ],
+    ...(cluster.info.usage ? [COLLECTOR_STEP] : []),
   ];
 }
 
@@ -209,13 +218,23 @@ function Steps({ cluster, rule, demo, onStart }: StepsProps): VNode {
   const done = demo?.results.length ?? 0;
   const isOver = done === steps.length || task.error !== undefined;
 
+  const usageRule = cluster.info.usage;
+  const usage = usageRule && {
+    rule: usageRule,
+    fetchReport(): Promise<unknown> {
+      const from = Date.now() - (Date.now() % DAY_MS);
+      const query = { rule: usageRule.rule, from, to: from + DAY_MS };
+      return fetchUsage((route) => fetchRoute(store.requireAccess(), route), query);
+    },
+  };
+
   const run = (): void =>
     task.run(() => {
       if (demo !== undefined && !isOver) {
         return demo.runStep();
       }
       const pauseMs = matchMedia("(prefers-reduced-motion: reduce)").matches ? 0 : REQUEST_PAUSE_MS;
-      const started = new Demo({ cluster, rule, pauseMs, onChange: () => store.renderNow() });
+      const started = new Demo({ cluster, rule, usage, pauseMs, onChange: () => store.renderNow() });
       onStart(started);
       return started.runStep();
     });
