@@ -24,6 +24,7 @@ export const COMMITS = {
   "0.5.0": "cab5ddee",
   "0.8.0": "349987ae",
   "0.10.0": "cd78ee84",
+  "0.11.0": "f2f74509f",
 } as const;
 
 type Site = Deployment<unknown>;
