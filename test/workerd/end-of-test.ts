@@ -16,10 +16,20 @@ aroundEach(async (runTest) => {
     return setTimeout(() => starter?.hasEnded || callback(...args), ms);
   }) as typeof setTimeout;
 
+  // The reset closes a limiter's connection. It would reconnect, and so start a hub during every later test.
+  const { addEventListener } = WebSocket.prototype;
+  WebSocket.prototype.addEventListener = function (this: WebSocket, type, listener, options) {
+    const starter = currentTest.getStore();
+    const isLoss = (type === "close" || type === "error") && typeof listener === "function";
+    const guarded = isLoss ? (event: never) => starter?.hasEnded || listener(event) : listener;
+    addEventListener.call(this, type, guarded as never, options);
+  };
+
   const test = { hasEnded: false };
   await currentTest.run(test, runTest);
 
   test.hasEnded = true;
   globalThis.setTimeout = setTimeout;
+  WebSocket.prototype.addEventListener = addEventListener;
   await reset();
 });

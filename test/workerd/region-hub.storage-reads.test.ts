@@ -7,6 +7,7 @@ import type { Announcement } from "../../shared/protocol/messages.ts";
 import { LEASE_SCHEMA } from "../../shared/protocol/schema.ts";
 import { TagTable } from "../../shared/protocol/tag-table.ts";
 import { durationMs, epochMs } from "../../shared/time.ts";
+import { sum } from "../../simulation/tools/statistics.ts";
 import { connect, decodeFeedFrame } from "./black-box.ts";
 
 const BANS = 600;
@@ -37,15 +38,25 @@ async function createSleepingHub() {
   socket.close();
   const kv = await runInDurableObject(hub, (_, { storage }) => Object.getPrototypeOf(storage.kv));
   await evictDurableObject(hub);
-  const { list } = kv;
-  let listedRows = 0;
+
+  // The next call starts the hub with a new storage, so the spies have to be on the prototype. All objects of the isolate share it.
+  const reads: { readonly reader: unknown; readonly rows: number }[] = [];
+  const { get, list } = kv;
+  vi.spyOn(kv, "get").mockImplementation(function (this: unknown, name: unknown) {
+    reads.push({ reader: this, rows: 1 });
+    return get.call(this, name);
+  });
   vi.spyOn(kv, "list").mockImplementation(function (this: unknown, options: unknown) {
     const rows = [...list.call(this, options)];
-    listedRows += rows.length;
+    reads.push({ reader: this, rows: rows.length });
     return rows;
   });
-  const get = vi.spyOn(kv, "get");
-  return { hub, countReads: (): number => listedRows + get.mock.calls.length };
+
+  const countReads = (): Promise<number> =>
+    runInDurableObject(hub, (_, { storage }) =>
+      sum(reads.filter(({ reader }) => reader === storage.kv).map(({ rows }) => rows)),
+    );
+  return { hub, countReads };
 }
 
 it.each([
@@ -54,15 +65,18 @@ it.each([
 ])("reads only a few rows for %s", async (_, announcement) => {
   const { hub, countReads } = await createSleepingHub();
   await hub.announce(encodeAnnouncements([announcement]));
-  expect(countReads()).toBeGreaterThan(0);
-  expect(countReads()).toBeLessThan(20);
+  expect(await countReads()).toBeGreaterThan(0);
+  expect(await countReads()).toBeLessThan(20);
 });
 
 it("reads only a few rows for an isolate that connects, and sends it the tag of every banned client", async () => {
   const { hub, countReads } = await createSleepingHub();
+  // Another hub of the isolate can start at any time, and its reads must not count.
+  await env.REGION_HUB.getByName(`hub-${crypto.randomUUID()}`).claims([RULE_VERSION], 1);
   const { next, socket } = await connect(hub, `/watch?schema=${LEASE_SCHEMA}&listed=`, decodeFeedFrame);
   expect(new TagTable((await next()).listed?.table).size).toBe(BANS);
-  expect(countReads()).toBeLessThan(20);
+  expect(await countReads()).toBeGreaterThan(0);
+  expect(await countReads()).toBeLessThan(20);
   socket.close();
 });
 
