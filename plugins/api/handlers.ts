@@ -97,13 +97,6 @@ const selectByBody =
   async (request, call) =>
     action(parseClientSelector(await readJsonBody(request)), undefined, call);
 
-const selectByPath =
-  (action: ClientAction): Handler =>
-  async (request, call) => {
-    const params = request.method === "PUT" ? await readJsonBody(request) : null;
-    return action(parsePathSelector(request), params, call);
-  };
-
 /** By the value of the parameter `inactive`. */
 const SELECTIONS = { false: "active", true: "inactive", lost: "lost" } as const;
 
@@ -151,8 +144,7 @@ export const HANDLERS: Readonly<Record<Exclude<OperationName, keyof typeof CALLS
     ...(call.api.problems.length > 0 && { problems: call.api.problems }),
     ...(query.details !== undefined && { details: await describeDeployment(call.env, call.config) }),
   }),
-  changeRule: async (request, call) =>
-    changeRule(parsePathSelector(request).rule, await readJsonBody(request), call),
+  changeRule: async (request, call) => changeRule(decodeRuleName(request), await readJsonBody(request), call),
   listClaims: async ({ query }, { api }) => ({
     claims: await api.listClaims(parseClaimsQuery(query).rule),
   }),
@@ -218,13 +210,6 @@ export const HANDLERS: Readonly<Record<Exclude<OperationName, keyof typeof CALLS
       }),
     );
   },
-
-  inspectByPath: selectByPath(inspect),
-  resetByPath: selectByPath(reset),
-  blockByPath: selectByPath(block),
-  unblockByPath: selectByPath(unblock),
-  overrideByPath: selectByPath((client, params, call) => override(client, params ?? undefined, call)),
-  removeOverrideByPath: selectByPath(override),
 };
 
 async function changeClients(request: IRequest, { api, by }: ApiCall): Promise<BulkChangeResult> {
@@ -254,32 +239,24 @@ async function changeClients(request: IRequest, { api, by }: ApiCall): Promise<B
   return { reached, failed: failed.length, ...kept };
 }
 
-/** Reads the rule and the key from the path. A key may contain slashes, escaped or not. */
-function parsePathSelector({ params, query }: IRequest): ClientSelector {
-  const decode = (text: string | undefined): string => {
-    try {
-      return decodeURIComponent(text ?? "");
-    } catch {
-      throw new BadRequest(
-        "the path is not valid percent-encoded UTF-8; encode the rule and the key with encodeURIComponent",
-      );
-    }
-  };
-  return { rule: decode(params.rule), key: decode(params.key), byHash: isByHash(query) };
+function decodeRuleName({ params }: IRequest): string {
+  try {
+    return decodeURIComponent(params.rule ?? "");
+  } catch {
+    throw new BadRequest(
+      "the path is not valid percent-encoded UTF-8; encode the rule with encodeURIComponent",
+    );
+  }
 }
 
-type Query = IRequest["query"];
-
-const isByHash = (query: Query): boolean => parseHashQuery(query).by === "hash";
-
 /** Reads the client that the dashboard has selected from the query, if there is one. */
-function parseQuerySelector(query: Query): ClientSelector | undefined {
+function parseQuerySelector(query: IRequest["query"]): ClientSelector | undefined {
   const { rule, key } = parseLiveQuery(query);
   if (rule === undefined && key === undefined) {
     return undefined;
   }
   if (rule !== undefined && key !== undefined) {
-    return { rule, key, byHash: isByHash(query) };
+    return { rule, key, byHash: parseHashQuery(query).by === "hash" };
   }
   throw new BadRequest('expected both "rule" and "key", or neither');
 }

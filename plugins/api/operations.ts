@@ -33,8 +33,8 @@ import { listQuerySchema, previousHashesSchema, pruneSchema } from "./lists/list
 
 /** @internal */
 export interface Operation {
-  /** The method and the path. `:name` is a parameter, and `:name+` one that may contain slashes. */
-  readonly route: `${"GET" | "POST" | "PUT" | "DELETE"} /${string}`;
+  /** The method and the path. `:name` is a parameter. */
+  readonly route: `${"GET" | "POST"} /${string}`;
   readonly permission: Permission;
   /** The query parameters. The route refuses any other. */
   readonly query?: readonly string[];
@@ -89,7 +89,6 @@ const amountFrom = (min: number) =>
   v.pipe(v.number(), v.safeInteger(), v.minValue(min), v.maxValue(LIMIT_MAX));
 
 const listQuery = listParameters(listQuerySchema);
-const hashQuery = listParameters(hashQuerySchema);
 
 /** @internal */
 export const OPERATIONS = {
@@ -183,13 +182,6 @@ export const OPERATIONS = {
   listPreviousHashes: { route: "POST /v1/previous-hashes", permission: "view", body: previousHashesSchema },
   getDerivedSecret: { route: "GET /v1/derived-secret", permission: "admin" },
   prune: { route: "POST /v1/prune", permission: "admin", body: pruneSchema },
-
-  inspectByPath: { route: "GET /v1/keys/:rule/:key+", permission: "view", query: hashQuery },
-  resetByPath: { route: "DELETE /v1/keys/:rule/:key+", permission: "admin", query: hashQuery },
-  blockByPath: { route: "PUT /v1/blocks/:rule/:key+", permission: "admin", query: hashQuery },
-  unblockByPath: { route: "DELETE /v1/blocks/:rule/:key+", permission: "admin", query: hashQuery },
-  overrideByPath: { route: "PUT /v1/overrides/:rule/:key+", permission: "admin", query: hashQuery },
-  removeOverrideByPath: { route: "DELETE /v1/overrides/:rule/:key+", permission: "admin", query: hashQuery },
 } as const satisfies Record<string, Operation>;
 
 /** @internal */

@@ -9,7 +9,7 @@ function listFields(document: OpenApiDocument, { $ref, oneOf = [], properties = 
 }
 
 export function buildClientRoutes(document: OpenApiDocument): string {
-  const operations = listOperations(document).filter(({ deprecated }) => !deprecated);
+  const operations = listOperations(document);
   const paths = operations.map(({ operationId, path }) => `  ${operationId}: "${path}",`);
   const fields = operations.flatMap(({ operationId, requestBody }) => {
     const schema = requestBody?.content["application/json"]?.schema;

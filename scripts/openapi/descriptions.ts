@@ -41,7 +41,6 @@ export interface Description<Body = Content | DeclaredBody> {
   readonly result: readonly Content<keyof typeof RESPONSE_SCHEMAS>[];
   /** The error statuses other than those that follow from the operation's declaration. */
   readonly errors?: readonly (409 | 501)[];
-  readonly deprecated?: true;
 }
 
 type SharedBody = Content<keyof typeof REQUEST_SCHEMAS>;
@@ -546,25 +545,6 @@ const MONITORING: Descriptions = {
   },
 };
 
-/** Describes a route that has the client in its path. */
-const describePathRoute = (successor: string, body?: SharedBody): Description<SharedBody> => ({
-  summary: `The same as POST /v1/${successor}`,
-  description: `This route puts the key in the URL, and URLs end up in logs. Prefer \`POST /v1/${successor}\`.`,
-  query: QUERIES.hash,
-  ...(body && { body }),
-  result: [{ schema: "ClientResult" }],
-  deprecated: true,
-});
-
-const PATH_ROUTES: Descriptions = {
-  inspectByPath: describePathRoute("inspect"),
-  resetByPath: describePathRoute("reset"),
-  blockByPath: describePathRoute("block", json("BlockTerms", { seconds: 3_600 })),
-  unblockByPath: describePathRoute("unblock"),
-  overrideByPath: describePathRoute("override", json("OverrideTerms", { limit: 100, seconds: 3_600 })),
-  removeOverrideByPath: { ...describePathRoute("override"), summary: "Remove an override" },
-};
-
 /** The descriptions by tag, in the order of the document. */
 export const DESCRIPTIONS: Readonly<Record<string, Descriptions>> = {
   counting: COUNTING,
@@ -572,5 +552,4 @@ export const DESCRIPTIONS: Readonly<Record<string, Descriptions>> = {
   lists: LISTS,
   rules: RULES,
   monitoring: MONITORING,
-  legacy: PATH_ROUTES,
 };

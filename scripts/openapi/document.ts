@@ -37,7 +37,6 @@ export interface OperationObject {
   readonly tags: readonly string[];
   readonly summary: string;
   readonly description?: string | undefined;
-  readonly deprecated?: true | undefined;
   readonly security: readonly Readonly<Record<string, readonly never[]>>[];
   readonly parameters?: readonly Parameter[];
   readonly requestBody?: { readonly required: true; readonly content: ContentMap };
@@ -190,7 +189,7 @@ function describeDeclaredBodies(operations: readonly DescribedOperation[]): Sche
 }
 
 function buildOperation(operation: DescribedOperation): OperationObject {
-  const { name, tag, summary, description, deprecated, query = {}, body, result, errors = [] } = operation;
+  const { name, tag, summary, description, query = {}, body, result, errors = [] } = operation;
   const { route, permission, result: declaredResult } = operation.declared;
   const parameters = [
     ...buildParameters(PATH_PARAMETERS, "path").filter((parameter) => route.includes(`:${parameter.name}`)),
@@ -207,7 +206,6 @@ function buildOperation(operation: DescribedOperation): OperationObject {
     tags: [tag],
     summary,
     description,
-    deprecated,
     security: PERMITTED_TOKENS[permission].map((token) => ({ [token]: [] })),
     ...(parameters.length > 0 && { parameters }),
     ...(body && { requestBody: { required: true, content: buildContent([body]) } }),
@@ -226,7 +224,7 @@ export function buildDocument(): OpenApiDocument {
   const paths: Record<string, Record<string, OperationObject>> = {};
   const operations = describeOperations();
   for (const operation of operations) {
-    const [method = "", path = ""] = operation.declared.route.replace(/:(\w+)\+?/g, "{$1}").split(" ");
+    const [method = "", path = ""] = operation.declared.route.replace(/:(\w+)/g, "{$1}").split(" ");
     paths[path] = { ...paths[path], [method.toLowerCase()]: buildOperation(operation) };
   }
 
@@ -234,7 +232,7 @@ export function buildDocument(): OpenApiDocument {
     openapi: "3.1.0",
     info: {
       title: "Onecount",
-      // The version of the API, as in its paths. Releases of the package only add to it.
+      // The version of the API, as in its paths.
       version: "1",
       description:
         "The HTTP API of Onecount, a rate limiter for Cloudflare Workers. Times are Unix time in milliseconds, unless stated otherwise. Later releases may add fields to responses.",

@@ -52,10 +52,6 @@ export async function fetchMetrics({ url }: Cluster): Promise<string> {
   return (await fetch(`${url}/metrics`, { headers: { Authorization: `Bearer ${LOCAL_TOKEN}` } })).text();
 }
 
-/** Returns the API path for a key under a rule. */
-export const keyPath = (what: "keys" | "blocks" | "overrides", rule: string, key: string): string =>
-  `/v1/${what}/${rule}/${encodeURIComponent(key)}`;
-
 /**
  * Waits until every POP has received a client's block or release. In the shared cluster, neither expires during a
  * test.

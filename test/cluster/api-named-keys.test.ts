@@ -1,7 +1,7 @@
 /** Calls to the HTTP API that name a key share a counter with the same client's requests, at any POP. */
 import { describe, expect, it } from "vitest";
 import { LOCAL_TOKEN } from "../../loadtest/cluster/cluster.ts";
-import { callApi, keyPath } from "./api-client.ts";
+import { callApi } from "./api-client.ts";
 import { newAddress, send } from "./client.ts";
 import { sharedCluster } from "./clusters.ts";
 
@@ -12,7 +12,7 @@ async function limit(request: object, pop = "LHR"): Promise<unknown> {
   return (body as { decision: unknown }).decision;
 }
 async function getCount(rule: string, key: string): Promise<number | undefined> {
-  const { body } = await callApi(cluster, "GET", keyPath("keys", rule, key));
+  const { body } = await callApi(cluster, "POST", "/v1/inspect", { rule, key });
   return (body as { accounts: { count: number }[] }).accounts[0]?.count;
 }
 let names = 0;
@@ -97,13 +97,13 @@ describe.concurrent("a key in the HTTP API", () => {
   ])("may have %s, and means the same in a path and in a body", async (_what, text) => {
     const key = `${text}\n${newName()}`.slice(-1_024);
     await limit({ rule: "exact", key, cost: 2 });
-    const { body } = await callApi(cluster, "GET", keyPath("keys", "exact", key));
+    const { body } = await callApi(cluster, "POST", "/v1/inspect", { rule: "exact", key });
     expect(body).toMatchObject({ accounts: [{ count: 2, key: expect.stringMatching(/^key=\P{Cc}+$/u) }] });
-    expect((await callApi(cluster, "PUT", keyPath("blocks", "exact", key), { seconds: 60 })).status).toBe(
+    expect((await callApi(cluster, "POST", "/v1/block", { rule: "exact", key, seconds: 60 })).status).toBe(
       200,
     );
     expect(await limit({ rule: "exact", key })).toMatchObject({ success: false });
-    expect((await callApi(cluster, "DELETE", keyPath("keys", "exact", key))).status).toBe(200);
+    expect((await callApi(cluster, "POST", "/v1/reset", { rule: "exact", key })).status).toBe(200);
     expect(await getCount("exact", key)).toBe(0);
   });
 
@@ -113,20 +113,20 @@ describe.concurrent("a key in the HTTP API", () => {
     for (const other of [key, `${key}/b/`, `${key}%2Fb`, `${key}/B`]) {
       expect([other, await getCount("exact", other)]).toEqual([other, 0]);
     }
-    // The displayed form works, and so does an unescaped slash.
+    // The displayed form works.
     expect(await getCount("exact", `key=${key}/b`)).toBe(2);
-    const { body } = await callApi(cluster, "GET", `/v1/keys/exact/${encodeURIComponent(key)}/b`);
-    expect(body).toMatchObject({ accounts: [{ count: 2 }] });
-    // Every HTTP client resolves dot segments, so this request goes to a route that does not exist.
-    expect((await callApi(cluster, "DELETE", "/v1/keys/exact/%2e%2e")).status).toBe(404);
   });
 
   it("is returned with invisible characters escaped, in JSON that parses to the same key", async () => {
     const key = "customer\u200b \u202e7\u05d0";
     await limit({ rule: "header", key });
-    for (const path of [keyPath("keys", "header", key), "/api/state"]) {
-      const headers = { Authorization: `Bearer ${LOCAL_TOKEN}` };
-      const text = await (await fetch(cluster.url + path, { headers })).text();
+    const headers = { Authorization: `Bearer ${LOCAL_TOKEN}` };
+    const inspect = { method: "POST", headers, body: JSON.stringify({ rule: "header", key }) };
+    for (const [path, init] of [
+      ["/v1/inspect", inspect],
+      ["/api/state", { headers }],
+    ] as const) {
+      const text = await (await fetch(cluster.url + path, init)).text();
       expect(text).toContain("customer\\u200b \\u202e7\\u05d0");
       expect(JSON.stringify(JSON.parse(text))).toContain(key);
     }

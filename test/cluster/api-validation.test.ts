@@ -75,24 +75,28 @@ describe("POST /v1/limit and /v1/peek", () => {
 });
 
 const SECONDS = (max: number) => `seconds: expected an integer from 1 to ${max}`;
-const [BLOCK, OVERRIDE] = ["PUT /v1/blocks/ip/a", "PUT /v1/overrides/ip/a"];
+const [BLOCK, OVERRIDE] = ["POST /v1/block", "POST /v1/override"];
 const LIMIT = "limit: expected an integer from 0 to 10000000000000";
 const BULK = { what: "block", rule: "ip", keys: ["0".repeat(32)], common: {}, seconds: 5 };
 
 describe("invalid calls", () => {
   it.each<[call: string, body: unknown, ...fragments: string[]]>([
     [BLOCK, "60", "expected an object, got 60"],
-    [BLOCK, { seconds: 0 }, "got 0", SECONDS(2_592_000)],
-    [BLOCK, { seconds: 2_592_001 }, "got 2592001", SECONDS(2_592_000)],
-    [BLOCK, { seconds: 60, limit: 5 }, 'unexpected field "limit"'],
+    [BLOCK, { ...A, seconds: 0 }, "got 0", SECONDS(2_592_000)],
+    [BLOCK, { ...A, seconds: 2_592_001 }, "got 2592001", SECONDS(2_592_000)],
+    [BLOCK, { ...A, seconds: 60, limit: 5 }, 'unexpected field "limit"'],
     [BLOCK, "x".repeat(300_000), "maximum of 262144 bytes"],
-    [OVERRIDE, "null", "expected an object, got nothing"],
-    [OVERRIDE, { limit: 5 }, "got nothing", SECONDS(7_776_000)],
-    [OVERRIDE, { limit: null, seconds: 5 }, "got null", LIMIT],
-    [OVERRIDE, { limit: 1e13 + 1, seconds: 5 }, "got 10000000000001", LIMIT],
-    [`GET /v1/keys/ip/${"x".repeat(1_025)}`, undefined, KEY],
-    ["GET /v1/keys/ip/%", undefined, "the path is not valid percent-encoded UTF-8", "encodeURIComponent"],
-    ["PUT /v1/blocks/%c3/a", { seconds: 5 }, "the path is not valid percent-encoded UTF-8"],
+    [OVERRIDE, "null", "expected an object, got null"],
+    [OVERRIDE, { ...A, limit: 5 }, "got nothing", SECONDS(7_776_000)],
+    [OVERRIDE, { ...A, limit: null, seconds: 5 }, "got null", LIMIT],
+    [OVERRIDE, { ...A, limit: 1e13 + 1, seconds: 5 }, "got 10000000000001", LIMIT],
+    ["POST /v1/inspect", { ...A, key: "x".repeat(1_025) }, KEY],
+    [
+      "POST /v1/rules/%c3",
+      { seconds: 5 },
+      "the path is not valid percent-encoded UTF-8",
+      "encodeURIComponent",
+    ],
     ["GET /v1/claims?rule=ip&rule=plans", undefined, "a list of 2", "the name of a rule"],
     ["POST /v1/inspect", "", "not valid JSON"],
     ["POST /v1/reset", { rule: "ip" }, "got nothing", KEY],
@@ -105,7 +109,6 @@ describe("invalid calls", () => {
     ["POST /v1/unblock", { ...A, by: "name" }, 'by: expected "hash", got "name"'],
     ["POST /v1/unblock", { ...A, by: "hash" }, "32 hex digits"],
     ["POST /v1/block", A, "got nothing", SECONDS(2_592_000)],
-    ["POST /v1/override", { ...A, limit: null, seconds: 5 }, "got null", LIMIT],
     ["POST /v1/together", { ...BULK, keys: ["a"] }, "got a list of 1", "1 to 50 hashes"],
     [
       "POST /v1/together",
@@ -144,16 +147,19 @@ describe("invalid calls", () => {
     },
   );
 
-  it.each(["GET /v1/keys", "DELETE /v1/keys", "PUT /v1/blocks", "DELETE /v1/overrides"])(
-    "%s responds with 404 to an unknown rule",
-    async (call) => {
-      const body = call.startsWith("PUT") ? { seconds: 5 } : undefined;
-      await expectProblem(404, `${call}/nowhere/a`, body, "unknown rule", "the rules are ip, plans");
-    },
+  it.each<[string, object?]>([
+    ["GET /v1/keys"],
+    ["DELETE /v1/keys"],
+    ["PUT /v1/blocks", { seconds: 60 }],
+    ["DELETE /v1/blocks"],
+    ["PUT /v1/overrides", { limit: 1, seconds: 60 }],
+    ["DELETE /v1/overrides"],
+  ])("%s accepts no key in its path", (call, body) =>
+    expectProblem(404, `${call}/ip/a`, body, "unknown route"),
   );
 
   it("write no audit event and change no state", async () => {
-    const { body } = await callApi(cluster, "GET", "/v1/keys/ip/a");
+    const { body } = await callApi(cluster, "POST", "/v1/inspect", A);
     expect(body).toMatchObject({ accounts: [{ epoch: 0, count: 0, blockedUntil: null, override: null }] });
     expect(parseAuditLog(lines)).toEqual([]);
     expect(lines.filter((line) => /\bfault/.test(line))).toEqual([]);
@@ -162,16 +168,16 @@ describe("invalid calls", () => {
 
 describe("an unknown route", () => {
   it.each(
-    ["GET ", "GET //[/", "GET //x/v1/rules", "GET /v1/", "GET /v1/keys/ip/", "GET /v1//rules"].concat([
+    ["GET ", "GET //[/", "GET //x/v1/rules", "GET /v1/", "GET /v1//rules"].concat([
       "GET /v2/rules",
       "GET /v1/limit",
       "POST /v1/rules",
-      "PATCH /v1/blocks/ip/a",
+      "PATCH /v1/rules/ip",
       "OPTIONS /v1/limit",
     ]),
   )("%s gets a 404 that lists the existing routes", async (call) => {
     const found = `unknown route ${call.replace(" ", ' "')}"`;
-    await expectProblem(404, call, undefined, found, "POST /v1/limit", "PUT /v1/blocks/:rule/:key");
+    await expectProblem(404, call, undefined, found, "POST /v1/limit", "POST /v1/rules/:rule");
   });
 
   it("outside the API, the dashboard's port serves the dashboard, and a similar prefix reaches the origin", async () => {

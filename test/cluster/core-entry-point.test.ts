@@ -256,7 +256,8 @@ describe.concurrent("the core's hub connection", () => {
     // Both clients stay far below the threshold, so the isolate learns of the ban only from its hub.
     expect(await isRejected(ip)()).toBe(false);
     expect(
-      (await callApi("incomplete", `/v1/blocks/changed/ip=${ip}`, "PUT", { seconds: 3_600 })).status,
+      (await callApi("incomplete", "/v1/block", "POST", { rule: "changed", key: `ip=${ip}`, seconds: 3_600 }))
+        .status,
     ).toBe(200);
     await until("the ban to arrive", isRejected(ip));
     const changed = await callApi("incomplete", "/v1/rules/changed", "POST", { limit: 2_000, seconds: 600 });

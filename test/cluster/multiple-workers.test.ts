@@ -181,8 +181,11 @@ describe.skipIf(previous === undefined).concurrent.each(["KeyOwner", "RegionHub"
         return fetch(`${urls[`older ${className}`]}${path}`, { headers, ...init });
       };
       await until("the first allowed request", async () => (await call("/")).status === 200);
-      const block = { method: "PUT", body: JSON.stringify({ seconds: 3_600 }) };
-      expect((await call("/_onecount/v1/blocks/api/ip=203.0.113.9", block)).status).toBe(200);
+      const block = {
+        method: "POST",
+        body: JSON.stringify({ rule: "api", key: "ip=203.0.113.9", seconds: 3_600 }),
+      };
+      expect((await call("/_onecount/v1/block", block)).status).toBe(200);
       await until("the ban to arrive", async () => (await call("/")).status === 429);
       const getUsage = async () => {
         const { usage } = (await (await call("/_onecount/v1/usage?rule=api")).json()) as { usage: object[] };

@@ -83,8 +83,8 @@ describe.each(Object.keys(urls).filter((name) => name !== "core"))("the Worker %
       expect((await call("/api")).status).toBe(200);
       return countDeliveries() >= expected && listUsageErrors().length > 0;
     });
-    const ban = { method: "PUT", body: JSON.stringify({ seconds: 3_600 }) };
-    expect((await call(`/_onecount/v1/blocks/api/ip=${ip}`, ban)).status).toBe(200);
+    const ban = { method: "POST", body: JSON.stringify({ rule: "api", key: `ip=${ip}`, seconds: 3_600 }) };
+    expect((await call("/_onecount/v1/block", ban)).status).toBe(200);
     await until("the ban to arrive", async () => (await call("/api")).status === 429);
     expect(listUsageErrors()).toEqual([expect.stringContaining('"event":"missing-plugin"')]);
     expect(lines.filter((line) => /unreadable|report-refused/.test(line))).toEqual([]);

@@ -1,5 +1,5 @@
 /**
- * A rolling upgrade from version 0.11.0. Its Workers and Durable Objects first count and ban by themselves. The
+ * A rolling upgrade from version 0.12.0. Its Workers and Durable Objects first count and ban by themselves. The
  * objects are then upgraded and rolled back, while half of the Workers run each release. Clients keep sending
  * requests throughout.
  */
@@ -15,11 +15,11 @@ import { getWindowBound } from "../../shared/rules/bounds/bound.ts";
 import { countAllowed } from "../count-allowed.ts";
 import { isFull } from "../length.ts";
 import { PREVIOUS } from "../previous-release.ts";
-import { callApi, fetchMetrics, keyPath, waitForAllPops } from "./api-client.ts";
+import { callApi, fetchMetrics, waitForAllPops } from "./api-client.ts";
 import { getOwnerState, newAddress, send, until } from "./client.ts";
 import { POPS } from "./clusters.ts";
 
-/** The POPs that run version 0.11.0. */
+/** The POPs that run version 0.12.0. */
 const OLDER = ["LHR", "CHI"];
 const HOUR_S = 3_600;
 const LIMIT = 20;
@@ -93,9 +93,9 @@ async function createClients(): Promise<KnownClient[]> {
   const [full, halfway, banned, raised, penalized] = Array.from({ length: 5 }, newAddress) as [
     ...[string, string, string, string, string],
   ];
-  const block = await callApi(cluster, "PUT", keyPath("blocks", "exact", banned), { seconds: HOUR_S });
-  const limit = { limit: LIMIT + 5, seconds: HOUR_S };
-  const override = await callApi(cluster, "PUT", keyPath("overrides", "exact", raised), limit);
+  const block = await callApi(cluster, "POST", "/v1/block", { rule: "exact", key: banned, seconds: HOUR_S });
+  const limit = { rule: "exact", key: raised, limit: LIMIT + 5, seconds: HOUR_S };
+  const override = await callApi(cluster, "POST", "/v1/override", limit);
   expect([block.status, override.status]).toEqual([200, 200]);
   const allowed = [
     countAllowedOn("/exact", full, LIMIT + 1),
@@ -126,24 +126,24 @@ async function waitForStoredBan(ip: string): Promise<void> {
 /** Sends each kind of command to an owner, through the API of a POP. */
 async function runCommands(pop: string): Promise<void> {
   const [ip, reset] = [newAddress(), newAddress()];
-  const call = (method: string, path: string, body?: object) => callApi(cluster, method, path, body, { pop });
+  const call = (route: string, key: string, fields?: object) =>
+    callApi(cluster, "POST", `/v1/${route}`, { rule: "exact", key, ...fields }, { pop });
   const done = (account: object) => ({ status: 200, body: { accounts: [account] } });
-  const block = keyPath("blocks", "exact", ip);
   // A request that was granted within REVOKE_TIMEOUT still counts after `unblock`, so these come first.
   expect([await countAllowedOn("/exact", ip, 4), await countAllowedOn("/exact", reset, 4)]).toEqual([4, 4]);
   const decision = { success: true, remaining: LIMIT - 4 };
-  const peek = await call("POST", "/v1/peek", { rule: "exact", key: ip });
+  const peek = await call("peek", ip);
   expect(peek).toMatchObject({ status: 200, body: { decision } });
-  expect(await call("PUT", block, { seconds: HOUR_S })).toMatchObject(done({ count: 4 }));
+  expect(await call("block", ip, { seconds: HOUR_S })).toMatchObject(done({ count: 4 }));
   expect(await countAllowedOn("/exact", ip, 4)).toBe(0);
-  expect(await call("DELETE", block)).toMatchObject(done({ blockedUntil: null, count: 0 }));
+  expect(await call("unblock", ip)).toMatchObject(done({ blockedUntil: null, count: 0 }));
   await until("the client to be allowed again", async () => (await countAllowedOn("/exact", ip, 4)) === 4);
   // By now, the isolates have reported all requests of this client.
-  expect(await call("DELETE", keyPath("keys", "exact", reset))).toMatchObject(done({ count: 0 }));
+  expect(await call("reset", reset)).toMatchObject(done({ count: 0 }));
   expect(await countAllowedOn("/exact", reset, LIMIT + 2)).toBe(LIMIT);
 }
 
-describe.skipIf(PREVIOUS === undefined)("alongside version 0.11.0", { shuffle: false }, () => {
+describe.skipIf(PREVIOUS === undefined)("alongside version 0.12.0", { shuffle: false }, () => {
   let storage: string;
   let isRunning = true;
   const lines: string[] = [];
@@ -191,7 +191,7 @@ describe.skipIf(PREVIOUS === undefined)("alongside version 0.11.0", { shuffle: f
     }
   }
 
-  it("version 0.11.0 counts and blocks by itself", async () => {
+  it("version 0.12.0 counts and blocks by itself", async () => {
     await deploy(PREVIOUS, POPS);
     known = await createClients();
     for (const pop of POPS) {

@@ -21,12 +21,6 @@ const PATHS: readonly [method: string, path: string][] = [
   ["POST", "/v1/block"],
   ["POST", "/v1/unblock"],
   ["POST", "/v1/override"],
-  ["GET", "/v1/keys/test/a"],
-  ["DELETE", "/v1/keys/test/a"],
-  ["PUT", "/v1/blocks/test/a"],
-  ["DELETE", "/v1/blocks/test/a"],
-  ["PUT", "/v1/overrides/test/a"],
-  ["DELETE", "/v1/overrides/test/a"],
 ];
 
 describe("without a valid token", () => {

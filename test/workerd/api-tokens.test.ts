@@ -23,7 +23,7 @@ const createWorker = (overrides: object = {}) =>
 type Caller = Pick<FreshWorker, "fetch">;
 
 function send(worker: Caller, name: string | undefined, route: string, body?: object): Promise<Response> {
-  const [method = "", path = ""] = route.replace("{rule}", "mail").replace("{key}", "ann").split(" ");
+  const [method = "", path = ""] = route.replace("{rule}", "mail").split(" ");
   const headers: Record<string, string> =
     name === undefined ? {} : { Authorization: `Bearer ${getToken(name)}` };
   return worker.fetch(`/_onecount${path}`, { method, headers, ...(body && { body: JSON.stringify(body) }) });
@@ -65,7 +65,6 @@ const TABLE: readonly [route: string, permitted: readonly string[], body?: objec
   ["POST /v1/find", [ADMIN, VIEW], { key: "ann" }],
   ["POST /v1/status", [ADMIN, VIEW], { clients: [ann] }],
   ["POST /v1/inspect", [ADMIN, VIEW], ann],
-  ["GET /v1/keys/{rule}/{key}", [ADMIN, VIEW]],
   ["POST /v1/rules/{rule}", [ADMIN], { seconds: 0, confirm: true }],
   ["POST /v1/forget", [ADMIN], { rule: "*", key: "ann" }],
   ["GET /v1/blocks", [ADMIN, VIEW]],
@@ -84,11 +83,6 @@ const TABLE: readonly [route: string, permitted: readonly string[], body?: objec
   ["POST /v1/unblock", [ADMIN], ann],
   ["POST /v1/override", [ADMIN], { ...ann, limit: 1, seconds: 600 }],
   ["POST /v1/together", [ADMIN], { what: "block", rule: "mail", keys: [hash], common: {}, seconds: 600 }],
-  ["DELETE /v1/keys/{rule}/{key}", [ADMIN]],
-  ["PUT /v1/blocks/{rule}/{key}", [ADMIN], { seconds: 600 }],
-  ["DELETE /v1/blocks/{rule}/{key}", [ADMIN]],
-  ["PUT /v1/overrides/{rule}/{key}", [ADMIN], { limit: 1, seconds: 600 }],
-  ["DELETE /v1/overrides/{rule}/{key}", [ADMIN]],
 ];
 
 describe("the routes", () => {
@@ -105,9 +99,7 @@ describe("the routes", () => {
   );
 
   it("of the router are exactly those of the OpenAPI document (else: npm run generate)", () => {
-    const routed = router.routes.map(
-      ([method, , , path]) => `${method} ${path?.replace(/:(\w+)\+?/g, "{$1}")}`,
-    );
+    const routed = router.routes.map(([method, , , path]) => `${method} ${path?.replace(/:(\w+)/g, "{$1}")}`);
     expect(Object.keys(documented).sort()).toEqual(routed.sort());
   });
 

@@ -58,7 +58,7 @@ describe("with a token and the ASSETS binding, the dashboard", () => {
     expect(headers.get("Cross-Origin-Opener-Policy")).toBeNull();
     const preflightHeaders = { Origin: "null", "Access-Control-Request-Method": "PUT" };
     const preflights = await Promise.all(
-      ["/v1/live", "/v1/blocks/test/a", "/nothing"].map((path) =>
+      ["/v1/live", "/v1/rules/test", "/nothing"].map((path) =>
         worker.fetch(`/_onecount${path}`, { method: "OPTIONS", headers: preflightHeaders }),
       ),
     );

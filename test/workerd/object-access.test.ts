@@ -33,7 +33,7 @@ describe.each(["KEY_OWNER", "REGION_HUB"] as const)("an object of %s", (binding)
     expect(await runInDurableObject(object, (_, { storage }) => [...storage.kv.list()])).toEqual([]);
   });
 
-  // Never change these URLs: isolates and objects of version 0.11.0 use them during a deployment.
+  // Never change these URLs: isolates and objects of version 0.12.0 use them during a deployment.
   it.each([
     `https://hub/watch?feed=&number=0&schema=${LEASE_SCHEMA}&source=1&listed=&networks=&compact&tables=partial`,
     "https://hub/live?",

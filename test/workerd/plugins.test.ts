@@ -93,7 +93,10 @@ describe("an observer", () => {
       time: expect.any(Number),
       quotas: [{ rule: "test", limit: 3, remaining: 0, resetAt: expect.any(Number) }],
     });
-    const inspected = await send(`/_onecount/v1/keys/test/${last?.keyHash}?by=hash`);
+    const inspected = await send("/_onecount/v1/inspect", {
+      method: "POST",
+      body: JSON.stringify({ rule: "test", key: last?.keyHash, by: "hash" }),
+    });
     expect(await inspected.json()).toMatchObject({ accounts: [{ count: 3 }] });
   });
 

@@ -87,7 +87,7 @@ it.each(["fail", "loseReplies"] as const)(
     for (const method of ["announce", "changed"]) {
       network[fault]({ to: "weur", method, times: 1 });
     }
-    await callApi(isolate, "/v1/blocks/api/ann", { seconds: 600 }, "PUT");
+    await callApi(isolate, "/v1/block", { rule: "api", key: "ann", seconds: 600 });
     await site.advance(SECOND);
     expect((await callApi(isolate, "/v1/blocks")).body.blocks).toHaveLength(1);
     expect(site.objects("weur")[0]?.storage.rows.get("changes")).toHaveLength(1);

@@ -107,7 +107,7 @@ it.runIf(isFull)(
 );
 
 describe("the HTTP API of a POP that cannot reach owners or its hub", () => {
-  const block = (isolate: Isolate) => callApi(isolate, `/v1/blocks/api/${IP}`, { seconds: 600 }, "PUT");
+  const block = (isolate: Isolate) => callApi(isolate, "/v1/block", { rule: "api", key: IP, seconds: 600 });
 
   it("returns 503 within 5 s, decides by on_failure, and executes a retried command after recovery", async () => {
     const site = await start({ limit: 5, on_failure: "closed" });
@@ -121,7 +121,11 @@ describe("the HTTP API of a POP that cannot reach owners or its hub", () => {
       callApi(london, "/v1/limit", { requests }),
       callApi(london, "/v1/peek", { requests }),
       callApi(london, "/v1/rules"),
-      ...[block(london), callApi(london, "/v1/claims"), callApi(london, `/v1/keys/api/${IP}`)],
+      ...[
+        block(london),
+        callApi(london, "/v1/claims"),
+        callApi(london, "/v1/inspect", { rule: "api", key: IP }),
+      ],
     ]);
     expect(site.now - cutAt).toBeLessThanOrEqual(5 * SECOND);
     const detail = expect.stringMatching(/could not be reached within 5s\. .* can be repeated$/);
