@@ -1,4 +1,4 @@
-/** Version 0.11.0, which runs beside the current code, and ways to run its programs. */
+/** Version 0.12.0, which runs beside the current code, and ways to run its programs. */
 import { join } from "node:path";
 import { NO_HISTORY, PREVIOUS_RELEASE, releasedSource } from "../loadtest/tools/released.ts";
 import { ENTRIES } from "../scripts/entries.ts";

@@ -87,7 +87,7 @@ export const bench = ({ rounds, progress, starts }: Context): Promise<Outcome> =
     const heading = `A new isolate in workerd: ms of CPU time and MB of memory beyond an empty Worker, medians of ${rounds} rounds`;
     return createOutcome([heading, table], { workers: figures }, [
       ...createGoal(
-        "a cold start takes at most 1.05 times as long as in version 0.11.0",
+        "a cold start takes at most 1.05 times as long as in version 0.12.0",
         "totalMs",
         1.05,
         "init",

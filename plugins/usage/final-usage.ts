@@ -1,8 +1,7 @@
 /**
  * A collector's table of the results that `limiter.usage` has reported as final. A result is never changed.
  *
- * The split of a result is a second row, with a negative `end`. Version 0.11.0 could insert no row into a table with
- * further columns, and would erase nothing in a further table.
+ * The split of a result is a second row, with a negative `end`.
  */
 
 import { DELETE_EXPIRED, ERASE_CLIENT } from "../../coordinator/plugin-data/usage-tables.ts";

@@ -1,6 +1,6 @@
 /**
  * Converts the row's field `idempotency`. Beside the idempotency keys, it holds an account's notes, and as JSON its log of
- * transfers, its credits and the plug-in's data. Version 0.11.0 reads those only there.
+ * transfers, its credits and the plug-in's data.
  */
 
 import * as v from "valibot";

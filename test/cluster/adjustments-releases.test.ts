@@ -1,4 +1,4 @@
-/** Top-ups, `setCount` and refunds with the Durable Objects of version 0.11.0, with its Workers, and after a rollback. */
+/** Top-ups, `setCount` and refunds with the Durable Objects of version 0.12.0, with its Workers, and after a rollback. */
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -22,7 +22,7 @@ const RULES = {
   },
 };
 
-describe.skipIf(PREVIOUS === undefined)("alongside version 0.11.0", { shuffle: false }, async () => {
+describe.skipIf(PREVIOUS === undefined)("alongside version 0.12.0", { shuffle: false }, async () => {
   const storage = await mkdtemp(join(tmpdir(), "onecount-storage-"));
   const key = newAddress();
   const lines: string[] = [];

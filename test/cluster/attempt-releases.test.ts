@@ -1,4 +1,4 @@
-/** `limiter.attempt` works while only the application or only its limiter runs version 0.11.0. */
+/** `limiter.attempt` works while only the application or only its limiter runs version 0.12.0. */
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { ROOT } from "../../scripts/entries.ts";
@@ -64,7 +64,7 @@ async function send(worker: string, client: number, query: string, isPreflight =
   return JSON.parse(body.toString());
 }
 
-describe.runIf(PREVIOUS)("beside version 0.11.0", { timeout: 60_000 }, () => {
+describe.runIf(PREVIOUS)("beside version 0.12.0", { timeout: 60_000 }, () => {
   it.each(["old-application", "new-application"])(
     "in the %s, attempts count by their outcome",
     async (worker) => {

@@ -1,4 +1,4 @@
-/** Bans and overrides beside version 0.11.0, and across a rollback to it. */
+/** Bans and overrides beside version 0.12.0, and across a rollback to it. */
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { countAllowed } from "../count-allowed.ts";
@@ -39,7 +39,7 @@ async function stop(deployment: Deployment): Promise<void> {
 }
 
 describe.skipIf(PREVIOUS === undefined)("bans and overrides", () => {
-  it("that are permanent work with Workers of 0.11.0, and survive a rollback", async () => {
+  it("that are permanent work with Workers of 0.12.0, and survive a rollback", async () => {
     const options = { rules, variables, storage: await createStorage(), isolates: 1 };
     const mixed = await deploy({ ...options, workers: program });
     await mixed.client.block("api", BANNED, "forever");

@@ -1,4 +1,4 @@
-/** Calendar windows, anchors and large numbers, together with the Workers and Durable Objects of version 0.11.0. */
+/** Calendar windows, anchors and large numbers, together with the Workers and Durable Objects of version 0.12.0. */
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -82,7 +82,7 @@ const monthEnd = Date.parse("2096-03-01");
 const dayEnd = Date.parse("2096-02-07T15:00:00Z");
 const weekEnd = Date.parse("2096-02-13");
 
-describe.skipIf(PREVIOUS === undefined)("alongside version 0.11.0", { shuffle: false }, () => {
+describe.skipIf(PREVIOUS === undefined)("alongside version 0.12.0", { shuffle: false }, () => {
   it.each([
     ["old", 0],
     ["new", 2],

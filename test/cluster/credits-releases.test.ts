@@ -1,4 +1,4 @@
-/** Credits alongside version 0.11.0, and after a rollback to it. */
+/** Credits alongside version 0.12.0, and after a rollback to it. */
 import { describe, expect, it } from "vitest";
 import { ROOT } from "../../scripts/entries.ts";
 import type * as Owner from "../../shared/owner/accounts.ts";
@@ -6,7 +6,7 @@ import { importPrevious, PREVIOUS } from "../previous-release.ts";
 import { at, TestOwner } from "../unit/support/test-owner.ts";
 import { createDeployment } from "./restartable-worker.ts";
 
-describe.skipIf(PREVIOUS === undefined)("credits and version 0.11.0", { shuffle: false }, async () => {
+describe.skipIf(PREVIOUS === undefined)("credits and version 0.12.0", { shuffle: false }, async () => {
   const source = PREVIOUS ?? "";
   const { deploy, code, cli, setMonth, now, writeFile, log } = await createDeployment();
   const KEYS = ["active", "idle", "refunded"];
@@ -64,7 +64,7 @@ describe.skipIf(PREVIOUS === undefined)("credits and version 0.11.0", { shuffle:
 });
 
 it.skipIf(PREVIOUS === undefined)(
-  "the alarm of version 0.11.0 keeps the row of an idle client with credits",
+  "the alarm of version 0.12.0 keeps the row of an idle client with credits",
   async () => {
     const { Accounts } = await importPrevious<typeof Owner>("shared/owner/accounts.ts");
     const owner = new TestOwner();

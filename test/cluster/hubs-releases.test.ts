@@ -1,4 +1,4 @@
-/** Banned networks, site-wide bans, queues and the dashboard's stream beside version 0.11.0, with and without plug-ins. */
+/** Banned networks, site-wide bans, queues and the dashboard's stream beside version 0.12.0, with and without plug-ins. */
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

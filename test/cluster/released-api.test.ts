@@ -1,4 +1,4 @@
-/** The Node client and the HTTP API of version 0.11.0 each work with the other one of today. */
+/** The Node client and the HTTP API of version 0.12.0 each work with the other one of today. */
 import { describe, expect, it } from "vitest";
 import * as currentClient from "../../client/index.ts";
 import { LOCAL_TOKEN } from "../../loadtest/cluster/cluster.ts";
@@ -17,16 +17,13 @@ const rules = {
 };
 const options = { rules, pops: ["LHR"], distance: 0 };
 
-/** The OpenAPI document of 0.11.0 marks these as deprecated. */
-const REMOVED_FIELD = /\.decision(s\.\d+)?(\.quotas\.\d+)?\.(admitted|how|resetAt|retryAfterSeconds):/;
-
 /** Lists the path and the type of every value in a response. */
 const listFields = (value: unknown, path = ""): readonly string[] =>
   typeof value === "object" && value !== null
     ? Object.entries(value).flatMap(([name, field]) => listFields(field, `${path}.${name}`))
     : [`${path}: ${typeof value}`];
 
-describe.skipIf(PREVIOUS === undefined)("beside version 0.11.0", { shuffle: false }, async () => {
+describe.skipIf(PREVIOUS === undefined)("beside version 0.12.0", { shuffle: false }, async () => {
   if (PREVIOUS === undefined) {
     return;
   }
@@ -42,7 +39,7 @@ describe.skipIf(PREVIOUS === undefined)("beside version 0.11.0", { shuffle: fals
       ({ path }) => !/openapi|live|metrics|history|claims|previous-hashes|derived-secret/.test(path),
     );
     for (const { method, path, requestBody } of operations) {
-      const url = `${path.replace("{rule}", "team").replace("{key}", "ann")}${method === "GET" && path === "/v1/usage" ? "?rule=mail&to=2020&from=2020" : ""}`;
+      const url = `${path.replace("{rule}", "team")}${method === "GET" && path === "/v1/usage" ? "?rule=mail&to=2020&from=2020" : ""}`;
       for (const { value } of Object.values(
         requestBody?.content["application/json"]?.examples ?? { none: { value: undefined } },
       )) {
@@ -56,9 +53,7 @@ describe.skipIf(PREVIOUS === undefined)("beside version 0.11.0", { shuffle: fals
           [released, today].map((target) => callApi(target, method, url, sent)),
         );
         const fields = listFields(after?.body);
-        const missing = listFields(before?.body).filter(
-          (field) => !fields.includes(field) && !REMOVED_FIELD.test(field),
-        );
+        const missing = listFields(before?.body).filter((field) => !fields.includes(field));
         expect
           .soft([method, path, before?.status, after?.status, missing])
           .toEqual([method, path, 200, 200, []]);

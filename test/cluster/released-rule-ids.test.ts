@@ -120,7 +120,7 @@ const WINDOWS: readonly (readonly [window: string | number, counter: string])[] 
 
 const BUILDS: [string, string][] = [["the current build", ROOT]];
 if (isFull && PREVIOUS !== undefined) {
-  BUILDS.push(["version 0.11.0", PREVIOUS]);
+  BUILDS.push(["version 0.12.0", PREVIOUS]);
 }
 
 describe.each(BUILDS)("rule ids in %s", async (_build, source) => {

@@ -70,7 +70,7 @@ async function send(worker: string, target: string, headers = {}, method = "GET"
   return status === 200 ? body.toString() : status;
 }
 
-describe.runIf(PREVIOUS)("beside version 0.11.0", { timeout: 60_000 }, () => {
+describe.runIf(PREVIOUS)("beside version 0.12.0", { timeout: 60_000 }, () => {
   describe.each(["new-application", "old-application"])("the %s", (worker) => {
     it("limits requests and batches", async () => {
       for (const result of ["ok", "ok", 429]) {

@@ -1,5 +1,5 @@
 /**
- * An upgrade from version 0.11.0 that also moves the rules into the table RULES, and a rollback to the old
+ * An upgrade from version 0.12.0 that also moves the rules into the table RULES, and a rollback to the old
  * configuration. All deployments share one storage folder.
  */
 import { mkdtemp, rm } from "node:fs/promises";
@@ -59,7 +59,7 @@ type Build = "old" | "new";
 
 const bundles = new Map<string, Buffer>();
 
-describe.skipIf(PREVIOUS === undefined)("from 0.11.0 with rules in code to the table RULES", async () => {
+describe.skipIf(PREVIOUS === undefined)("from 0.12.0 with rules in code to the table RULES", async () => {
   const storage = await mkdtemp(join(tmpdir(), "onecount-storage-"));
   // No day or month ends during the test.
   const clockOffset = Date.UTC(new Date().getUTCFullYear() + 1, 2, 10, 1) - Date.now();

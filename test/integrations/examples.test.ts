@@ -23,7 +23,7 @@ describe.runIf(inject("isInstalled"))("with the real packages", () => {
     expect(await onecount(folder, "check", "--strict")).toMatchObject({ code: 0, stderr: "" });
   });
 
-  it.skipIf(RELEASED_SOURCE === undefined)("the example of version 0.11.0 compiles", () => {
+  it.skipIf(RELEASED_SOURCE === undefined)("the example of version 0.12.0 compiles", () => {
     const folder = join(inject("projects"), "third-party/released");
     cpSync(join(RELEASED_SOURCE ?? "", "examples/integrations"), folder, { recursive: true });
     expect(tsc(folder, "-p", ".")).toBe("");

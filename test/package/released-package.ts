@@ -1,4 +1,4 @@
-/** The package of version 0.11.0, built from the Git history, for comparisons with the packed one. */
+/** The package of version 0.12.0, built from the Git history, for comparisons with the packed one. */
 import { execFileSync } from "node:child_process";
 import { cpSync, existsSync, mkdtempSync, renameSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
@@ -36,7 +36,7 @@ export function buildReleasedPackage(): string {
   return built;
 }
 
-/** Makes a folder of test projects use version 0.11.0. Its other packages stay the same. Returns the folder's path. */
+/** Makes a folder of test projects use version 0.12.0. Its other packages stay the same. Returns the folder's path. */
 export function installReleasedPackage(name: string): string {
   const folder = join(inject("projects"), name);
   for (const path of ["package.json", "dist"]) {
@@ -47,7 +47,7 @@ export function installReleasedPackage(name: string): string {
   return folder;
 }
 
-/** Packs version 0.11.0. Returns the tarball's path. */
+/** Packs version 0.12.0. Returns the tarball's path. */
 export async function packReleasedPackage(): Promise<string> {
   const folder = mkdtempSync(join(inject("projects"), "released-"));
   const pack = `npm pack --ignore-scripts --silent --pack-destination ${folder}`;

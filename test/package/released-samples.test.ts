@@ -1,6 +1,6 @@
 /**
- * The samples and examples of the user docs of version 0.11.0 compile against the packed package, and respond as they do
- * with the package of 0.11.0. The pages, and their cases of the bypass test, come from the Git history.
+ * The samples and examples of the user docs of version 0.12.0 compile against the packed package, and respond as they do
+ * with the package of 0.12.0. The pages, and their cases of the bypass test, come from the Git history.
  */
 import { cpSync, globSync, readFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
@@ -19,7 +19,7 @@ import { listRoutes, requestRoute, runSamples } from "./sample-workers.ts";
 import { explainNotRunnable, findSamples, needsOwnProject, PROJECT_FILES, type Sample } from "./samples.ts";
 import { createProject } from "./tools.ts";
 
-/** The folder for the projects that use the package of 0.11.0. */
+/** The folder for the projects that use the package of 0.12.0. */
 const BEFORE = "released-samples";
 const CLIENT_IP = "192.0.2.1";
 /** The times in a response. They are compared too, unless a case needs a running clock. */
@@ -104,7 +104,7 @@ async function recordResponses(site: Site, testCase: Case): Promise<readonly str
   return responses;
 }
 
-describe.skipIf(release === undefined)("the user docs of 0.11.0", () => {
+describe.skipIf(release === undefined)("the user docs of 0.12.0", () => {
   beforeAll(() => void installReleasedPackage(BEFORE), 180_000);
 
   it("have samples that compile, including the generated ones of the TypeScript reference", () => {
@@ -148,12 +148,7 @@ describe.skipIf(release === undefined)("the user docs of 0.11.0", () => {
         recordResponses(before.getSite(setup), testCase),
         recordResponses(now.getSite(setup), testCase),
       ]);
-      // In 0.11.0, `toResponse` sent no quota headers.
-      const omitAddedHeaders = (response: string, index: number): string =>
-        response.startsWith("2") || /^ratelimit/m.test(expected[index] ?? "")
-          ? response
-          : response.replace(/^ratelimit(-policy)?: .*\n/gm, "");
-      expect(actual.map(omitAddedHeaders)).toEqual(expected);
+      expect(actual).toEqual(expected);
 
       // Two Workers that are broken in the same way must not pass.
       const statuses = expected.map((response) => Number.parseInt(response, 10));

@@ -67,7 +67,7 @@ class Project {
     this.config = join(this.folder, "wrangler.jsonc");
   }
 
-  /** Runs the project with the packed package or with version 0.11.0. Its objects keep their storage. */
+  /** Runs the project with the packed package or with version 0.12.0. Its objects keep their storage. */
   async deploy(release: "released" | "packed", secrets: object = { KEY_SECRET }): Promise<void> {
     await worker?.stop();
     const variables = { ADMIN_TOKEN, HEADERS: "legacy", ...secrets };
@@ -155,7 +155,7 @@ function addEntries(project: Project, warnings: readonly string[]): void {
 }
 
 describe.skipIf(RELEASED_SOURCE === undefined)(
-  "state that 0.11.0 stored under the pinned ids of a converted list",
+  "state that 0.12.0 stored under the pinned ids of a converted list",
   { timeout: 120_000 },
   () => {
     /** Returns a project that has lost its RULE_IDS, while its Worker still runs with them. */

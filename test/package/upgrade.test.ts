@@ -1,4 +1,4 @@
-/** A project that 0.11.0's `init` has created follows docs/upgrading.md under `wrangler dev`, and then rolls back. */
+/** A project that 0.12.0's `init` has created follows docs/upgrading.md under `wrangler dev`, and then rolls back. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { parse } from "jsonc-parser";
@@ -134,7 +134,7 @@ async function expectState(project: Project, expected: { credits: number; usage:
   expect(await project.call("usage", "api", "ann")).toMatchObject({ allowed: expected.usage });
 }
 
-describe.skipIf(RELEASED_SOURCE === undefined)("a project of 0.11.0", { timeout: 600_000 }, () => {
+describe.skipIf(RELEASED_SOURCE === undefined)("a project of 0.12.0", { timeout: 600_000 }, () => {
   it.each([
     ["with", { ADMIN_TOKEN, KEY_SECRET }],
     ["without", { ADMIN_TOKEN }],
@@ -146,7 +146,7 @@ describe.skipIf(RELEASED_SOURCE === undefined)("a project of 0.11.0", { timeout:
     await project.start();
     const receipt = await writeState(project);
 
-    // This check must see 0.11.0. It precedes the installation, after which `wrangler dev` would reload the Worker.
+    // This check must see 0.12.0. It precedes the installation, after which `wrangler dev` would reload the Worker.
     const currentCli = join(inject("projects"), "node_modules/.bin/onecount");
     expect(await project.runCli("check --strict --url", currentCli)).toContain("running");
     await project.stop();
@@ -159,7 +159,7 @@ describe.skipIf(RELEASED_SOURCE === undefined)("a project of 0.11.0", { timeout:
     expect(await project.call("settle", receipt, 2)).toBe(true);
     await project.call("limit", "api", "ann", { ...PRO, cost: 5 });
     await Promise.all([expectUsage(project, "ann", 125), expectUsage(project, "bob", 2)]);
-    expect(await project.call("usage", "api", "ann")).not.toHaveProperty("billable");
+    expect(await project.call("usage", "api", "ann")).toMatchObject({ prepaid: 25, billable: 100 });
     expect(await project.call("usage", "api", "bob")).toMatchObject({ billable: 2 });
 
     await project.stop();

@@ -256,7 +256,7 @@ function shiftUsage(account: Account, arriving: Account, sourceEnd: EpochMs, now
   account.carried = until === getPeriodEnd(policy, now) ? undefined : { amount, topUp, at: now, until };
 }
 
-/** After a rollback, version 0.11.0 would otherwise add the source's count and automatic ban again. */
+/** Keeps a later move from adding the source's count and automatic ban again. */
 function noteCounter(account: Account, arriving: Account, now: EpochMs): void {
   const { cost, resetAt } = getUsedQuota(arriving, now);
   if (cost > 0) {

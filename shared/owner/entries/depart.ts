@@ -7,7 +7,7 @@
  * the client if it cannot fetch the account back.
  *
  * Invariant: a credit is in one balance, or in one outgoing transfer that its destination has not received. The parcel names
- * that transfer, and version 0.11.0 finishes it after a rollback.
+ * that transfer, and the target reads the credits from it.
  */
 
 import { listEntryIds } from "../../entries/entry-ids.ts";

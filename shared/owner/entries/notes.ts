@@ -1,6 +1,6 @@
 /**
- * What an address remembers about its exchanges with its peers. Apart from `ARRIVED`, these are the notes that version 0.11.0
- * reads and writes when it copies an account. They keep either version from adding what the other has added.
+ * What an address remembers about its exchanges with its peers, so that it adds nothing twice. Only version 0.11.0 has stored
+ * `ADOPTED_TOP_UP`, when it copied a top-up.
  */
 import { IDEMPOTENCY_TTL } from "../../protocol/commands.ts";
 import { after, type EpochMs } from "../../time.ts";

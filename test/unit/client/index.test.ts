@@ -86,22 +86,15 @@ describe("a rate limit decision", () => {
   });
 });
 
-// A Worker of version 0.11.0 also sends older names. Here they contradict the current ones.
-describe.each([
-  ["without", {}],
-  ["with", { admitted: 0, denied: 0, how: "degraded", resetAt: 5, retryAfterSeconds: 5 }],
-])("a response %s the second name of each field", (_, extra) => {
-  const quota = { ...QUOTA, ...extra };
-  const decision = { ...DECISION, ...extra, quotas: [quota] };
-
+describe("a response", () => {
   it("gives a decision and a reservation", async () => {
-    const { client } = await startClient(json({ decision: { ...decision, receipt: "r" } }));
+    const { client } = await startClient(json({ decision: { ...DECISION, receipt: "r" } }));
     expect(await client.limit(request)).toEqual({ ...ADMITTED, receipt: "r" });
     expect(await client.acquire(request)).toEqual({ ...ADMITTED, receipt: "r" });
   });
 
   it("gives the quota after an adjustment", async () => {
-    const { client } = await startClient(json({ decision, duplicate: true }));
+    const { client } = await startClient(json({ decision: DECISION, duplicate: true }));
     expect(await client.topUp({ ...request, amount: 1 })).toEqual({
       kind: "adjusted",
       ...QUOTA,
@@ -111,7 +104,7 @@ describe.each([
 
   it("gives a usage report", async () => {
     const row = { key: "ann", from: "2027-01-01T00:00:00Z", allowed: 7, rejected: 2 };
-    const { client } = await startClient(json({ usage: [{ ...row, ...extra }], differs: [] }));
+    const { client } = await startClient(json({ usage: [row], differs: [] }));
     expect(await client.usage({ rule: "login" })).toEqual({ kind: "usage", usage: [row], differs: [] });
   });
 });

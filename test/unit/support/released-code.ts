@@ -1,4 +1,4 @@
-/** The core of the current code and of version 0.11.0, each as one object with the same exports. */
+/** The core of the current code and of version 0.12.0, each as one object with the same exports. */
 import { importPrevious, PREVIOUS } from "../../previous-release.ts";
 
 export type Code = typeof import("../../../shared/isolate/announcements.ts") &

@@ -1,10 +1,10 @@
-/** Samples between version 0.11.0 and the current code. */
+/** Samples between version 0.12.0 and the current code. */
 import { describe, expect, it } from "vitest";
 import { PREVIOUS } from "../../previous-release.ts";
 import { SECOND } from "../support/deployment.ts";
 import { deployRule, getStatuses } from "../support/single-rule.ts";
 
-describe.skipIf(PREVIOUS === undefined)("with version 0.11.0", () => {
+describe.skipIf(PREVIOUS === undefined)("with version 0.12.0", () => {
   it.each(["redeployWorkers", "redeployObjects"] as const)(
     "%s: samples keep a spread client to its limit",
     async (method) => {

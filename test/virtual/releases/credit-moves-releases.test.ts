@@ -1,4 +1,4 @@
-/** Moves of credits that version 0.3.0 has stored, exported or copied, and rollbacks to 0.11.0. */
+/** Moves of credits that version 0.3.0 has stored, exported or copied, and rollbacks to 0.12.0. */
 import { describe, expect, it } from "vitest";
 import { PREVIOUS } from "../../previous-release.ts";
 import { deployShop } from "../support/credit-shop.ts";
@@ -116,7 +116,7 @@ describe("after an upgrade from 0.3.0", () => {
   });
 });
 
-describe.skipIf(PREVIOUS === undefined)("with version 0.11.0", () => {
+describe.skipIf(PREVIOUS === undefined)("with version 0.12.0", () => {
   it.each([true, false])(
     "an interrupted move outlasts a rollback (repeated there: %s)",
     async (isRepeated) => {

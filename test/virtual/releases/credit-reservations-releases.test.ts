@@ -1,4 +1,4 @@
-/** Balances and open reservations through an upgrade from version 0.3.0, and a rollback to 0.11.0. */
+/** Balances and open reservations through an upgrade from version 0.3.0, and a rollback to 0.12.0. */
 import { describe, expect, it } from "vitest";
 import { PREVIOUS } from "../../previous-release.ts";
 import { MINUTE } from "../support/deployment.ts";

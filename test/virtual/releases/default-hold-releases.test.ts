@@ -1,4 +1,4 @@
-/** A rule without `cost.hold`, while the Workers or the Durable Objects run version 0.11.0. */
+/** A rule without `cost.hold`, while the Workers or the Durable Objects run version 0.12.0. */
 import { expect, it } from "vitest";
 import { PREVIOUS } from "../../previous-release.ts";
 import { deploy, SECOND } from "../support/deployment.ts";

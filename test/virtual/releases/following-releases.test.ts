@@ -12,7 +12,7 @@ import { type Deployment, deploy, HOUR, MINUTE, type Scope } from "../support/de
 import { Trial } from "./following/trial.ts";
 import { COMMITS, loadRecording } from "./recording.ts";
 
-describe.skipIf(PREVIOUS === undefined)("beside version 0.11.0", () => {
+describe.skipIf(PREVIOUS === undefined)("beside version 0.12.0", () => {
   it.each(listSeeds(12))("entries follow their clients (SEED=%i)", async (seed) => {
     await (await Trial.start(seed)).run(40);
   });

@@ -1,4 +1,4 @@
-/** `onecount import` gives the same entries as in version 0.11.0, with each version's own CLI and Worker. */
+/** `onecount import` gives the same entries as in version 0.12.0, with each version's own CLI and Worker. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
@@ -30,7 +30,7 @@ async function importInto(source: string | undefined, file: string) {
   return { code, summary: stdout.trim().split("\n").at(-1), entries };
 }
 
-describe.skipIf(PREVIOUS === undefined)("an import has the same result as in 0.11.0", () => {
+describe.skipIf(PREVIOUS === undefined)("an import has the same result as in 0.12.0", () => {
   it("for an export of that version, even with an entry of a removed rule", async () => {
     const cli = await startCli(PREVIOUS, { login: rule, api: rule, removed: rule });
     await cli("block", "login", "203.0.113.9", "--for", "7d", "--reason", "guessing");

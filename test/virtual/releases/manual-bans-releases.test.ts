@@ -1,6 +1,5 @@
 /** A client's manual and automatic bans through an upgrade and a rollback. */
 import { describe, expect, it } from "vitest";
-import { REGIONS } from "../../../shared/places/region.ts";
 import { PREVIOUS } from "../../previous-release.ts";
 import { DAY, deploy, HOUR, MINUTE, SECOND } from "../support/deployment.ts";
 import { ADMIN_TOKEN, createFrontEnds } from "../support/front-ends.ts";
@@ -36,15 +35,6 @@ it.skipIf(PREVIOUS === undefined)(
 );
 
 describe.skipIf(PREVIOUS === undefined)("entries of more than 90 days", () => {
-  it("are refused by an owner of 0.11.0, with a clear error", async () => {
-    const { site, code, isAllowedAfter } = await start();
-    await site.redeployObjects({ source: PREVIOUS });
-    const refusal = { message: expect.stringContaining("longer than the key's owner accepts") };
-    expect(await code("block", "login", "ann", "365d")).toMatchObject(refusal);
-    expect(await code("override", "login", "ann", 0, "365d")).toMatchObject(refusal);
-    expect(await isAllowedAfter(MINUTE)).toBe(true);
-  });
-
   it("last until their end after a rollback, also under another id", async () => {
     const { site, code } = await start();
     await code("block", "login", "ann", "400d");
@@ -70,12 +60,9 @@ describe.skipIf(PREVIOUS === undefined)("bans under a rule with a local allowanc
     const rules = { api: { match: { path: "/" }, limit: 100, window: "1m" } } as const;
     const site = await deploy({ rules, env: { ADMIN_TOKEN }, source });
 
-    /** Returns the rows that the hubs have written. */
-    async function ban(ip: string): Promise<number> {
-      site.platform.takeMeter();
+    async function ban(ip: string): Promise<void> {
       await site.startIsolate().limiter.block("api", ip, "1d");
       await site.advance(MINUTE);
-      return site.platform.takeMeter().hub.rowsWritten;
     }
 
     /** Expects that exactly these clients are listed, and that a new isolate in another region rejects them. */
@@ -122,22 +109,12 @@ describe.skipIf(PREVIOUS === undefined)("bans under a rule with a local allowanc
   it.each([
     ["Workers", PREVIOUS, undefined],
     ["objects", undefined, PREVIOUS],
-  ])("apply beside %s of version 0.11.0", async (_, workers, objects) => {
+  ])("apply beside %s of version 0.12.0", async (_, workers, objects) => {
     const { site, ban, expectBanned, countClaims } = await startBans(workers);
     await site.redeployObjects({ source: objects });
     await ban(ANN);
     expect(await countClaims()).toBe(1);
     await expectBanned([ANN]);
-  });
-
-  it("write two rows less in each hub than in version 0.11.0", async () => {
-    const rows: number[] = [];
-    for (const source of [PREVIOUS, undefined]) {
-      const { ban } = await startBans(source);
-      await ban(ANN);
-      rows.push(await ban(BOB));
-    }
-    expect(rows[1]).toBe(Number(rows[0]) - 2 * REGIONS.length);
   });
 });
 

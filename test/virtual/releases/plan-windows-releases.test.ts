@@ -1,24 +1,37 @@
-/** Plans' windows and "forever" beside version 0.11.0, which knows neither. */
+/** Plans' windows and "forever" beside version 0.12.0. */
 import { describe, expect, it } from "vitest";
 import { PREVIOUS } from "../../previous-release.ts";
 import { DAY, deploy } from "../support/deployment.ts";
 
 const FREE = { plan: "free" };
-const MONTHLY = { limit: 3, window: "month", limits: { free: 3, pro: 1_000 } };
-const MIXED = { ...MONTHLY, limits: { free: { limit: 3, window: "day" }, pro: 1_000 } };
+const MIXED = { limit: 3, window: "month", limits: { free: { limit: 3, window: "day" }, pro: 1_000 } };
 const FOREVER = { limit: 5, window: "forever" };
 const FOREVER_WITH_PLAN = { ...FOREVER, limits: { free: { limit: 3, window: "day" } } };
 
 const toRules = (api: object) => ({ api: { match: false, ...api } as never });
 const start = (api: object) => deploy({ rules: toRules(api), start: "2027-03-10T10:00Z" });
 
-describe.runIf(PREVIOUS)("version 0.11.0", () => {
-  it.each([MIXED, FOREVER])("decides no call of the rule %j", async (rule) => {
-    const site = await start({ ...rule, on_failure: "closed" });
-    await site.redeployObjects({ source: PREVIOUS });
-    const { limiter } = site.startIsolate();
-    expect(await limiter.limit("api", "ann")).toMatchObject({ success: false, reason: "unavailable" });
-    await expect(limiter.topUp("api", "ann", 5)).rejects.toMatchObject({ code: "unavailable" });
+describe.runIf(PREVIOUS)("version 0.12.0", () => {
+  it.each([
+    ["Workers", PREVIOUS, undefined],
+    ["objects", undefined, PREVIOUS],
+  ])("with its %s, a daily plan refills and a trial does not", async (_, source, objects) => {
+    const site = await deploy({ rules: toRules(FOREVER_WITH_PLAN), start: "2027-03-10T10:00Z", source });
+    await site.redeployObjects({ source: objects });
+
+    for (const expected of [
+      [3, 5],
+      [3, 0],
+    ]) {
+      const { limiter } = site.startIsolate();
+      const allowed: [number, number] = [0, 0];
+      for (let call = 0; call < 7; call += 1) {
+        allowed[0] += Number((await limiter.limit("api", "ann", FREE)).success);
+        allowed[1] += Number((await limiter.limit("api", "bob")).success);
+      }
+      expect(allowed).toEqual(expected);
+      await site.advance(DAY);
+    }
   });
 
   it("charges no credits twice after a rollback from a daily plan", async () => {
@@ -30,13 +43,18 @@ describe.runIf(PREVIOUS)("version 0.11.0", () => {
       await limiter.limit("api", "ann", { ...FREE, cost: 13 });
     }
 
-    await site.redeploy({ source: PREVIOUS, rules: toRules(MONTHLY) });
-    for (const credits of [69, 68]) {
-      expect(await site.startIsolate().limiter.limit("api", "ann", FREE)).toMatchObject({ credits });
+    await site.redeploy({ source: PREVIOUS });
+    for (const [cost, credits] of [
+      [1, 69],
+      [4, 68],
+    ]) {
+      expect(await site.startIsolate().limiter.limit("api", "ann", { ...FREE, cost })).toMatchObject({
+        credits,
+      });
       await site.advance(DAY);
     }
 
-    await site.redeploy({ source: undefined, rules: toRules(MIXED) });
+    await site.redeploy({ source: undefined });
     expect(await site.startIsolate().limiter.limit("api", "ann", FREE)).toMatchObject({
       credits: 68,
       remaining: 70,
@@ -56,12 +74,12 @@ describe.runIf(PREVIOUS)("version 0.11.0", () => {
       await limiter.limit("api", key, call);
     }
 
-    await site.redeploy({ source: PREVIOUS, rules: toRules({ limit: 5, window: "year" }) });
+    await site.redeploy({ source: PREVIOUS });
     await site.startIsolate().limiter.limit("api", "eve");
     expect((await site.startIsolate().limiter.peek("api", "bob")).credits).toBe(10);
     await site.advance(1_200 * DAY);
 
-    await site.redeploy({ source: undefined, rules: toRules(rule) });
+    await site.redeploy({ source: undefined });
     const current = site.startIsolate().limiter;
     expect(await current.limit("api", "ann")).toMatchObject({ remaining: 0, success: true });
     expect(await current.limit("api", "bob")).toMatchObject({ remaining: 10, credits: 10 });

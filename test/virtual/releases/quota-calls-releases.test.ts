@@ -1,4 +1,4 @@
-/** Charges, reservations under several rules and unlimited quotas beside version 0.11.0, and after a rollback to it. */
+/** Charges, reservations under several rules and unlimited quotas beside version 0.12.0, and after a rollback to it. */
 import { describe, expect, it } from "vitest";
 import { PREVIOUS } from "../../previous-release.ts";
 import { DAY, deploy, MINUTE, type Rules } from "../support/deployment.ts";
@@ -16,7 +16,7 @@ async function start(source?: typeof PREVIOUS, ownRules = rules) {
   return { site, connect };
 }
 
-describe.skipIf(PREVIOUS === undefined)("beside version 0.11.0", () => {
+describe.skipIf(PREVIOUS === undefined)("beside version 0.12.0", () => {
   it("its objects count an unlimited plan, and a reservation under two rules", async () => {
     const { site, connect } = await start(undefined, {
       ...rules,
@@ -50,21 +50,21 @@ describe.skipIf(PREVIOUS === undefined)("beside version 0.11.0", () => {
     },
   );
 
-  it("its objects refuse a reservation with an idempotency key, and the key outlasts a rollback", async () => {
+  it("a reservation's idempotency key outlasts a rollback", async () => {
     const { site, connect } = await start();
     const reserve = () =>
       connect().code("reserve", "api", "ann", { cost: 30, hold: "1h", idempotencyKey: "job" });
     const { receipt } = await reserve();
 
     await site.redeployObjects({ source: PREVIOUS });
-    expect(await reserve()).toMatchObject({ code: "unavailable" });
+    expect(await reserve()).toMatchObject({ duplicate: true, receipt });
     expect(await connect().code("settle", receipt, 10)).toBe(true);
 
     await site.redeploy({ source: undefined });
     expect(await reserve()).toMatchObject({ duplicate: true, receipt, used: 10 });
   });
 
-  it("its objects refuse the slot of a socket, which they could not renew", async () => {
+  it("its objects hold and renew the slot of a socket", async () => {
     const { site, connect } = await start(undefined, {
       api,
       sockets: { algorithm: "concurrent", limit: 1, hold_max: "1h" },
@@ -72,8 +72,10 @@ describe.skipIf(PREVIOUS === undefined)("beside version 0.11.0", () => {
     await site.redeployObjects({ source: PREVIOUS });
     const connection = Object.assign(new EventTarget(), { readyState: 1 });
     expect(await connect().code("reserve", "sockets", "ann", { connection })).toMatchObject({
-      code: "unavailable",
+      success: true,
     });
+    await site.advance(5 * MINUTE);
+    expect(await connect().code("reserve", "sockets", "ann")).toMatchObject({ success: false });
   });
 
   it("its objects give the last units under two rules to one of two callers that have each got one", async () => {

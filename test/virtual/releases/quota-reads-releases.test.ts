@@ -1,4 +1,4 @@
-/** `used`, warning levels, `key_display`, `usage` by day and `forget`, next to version 0.11.0. */
+/** `used`, warning levels, `key_display`, `usage` by day and `forget`, next to version 0.12.0. */
 import { describe, expect, it } from "vitest";
 import type { QuotaWarning } from "../../../presets/library.ts";
 import { PREVIOUS } from "../../previous-release.ts";
@@ -20,7 +20,7 @@ async function start(workers: string | undefined, objects: string | undefined) {
   return { site, warnings, ...createFrontEnds(() => site.startIsolate()) };
 }
 
-describe.skipIf(PREVIOUS === undefined)("beside 0.11.0", () => {
+describe.skipIf(PREVIOUS === undefined)("beside 0.12.0", () => {
   it("its objects report `used`, warnings and usage by month", async () => {
     const { site, code, warnings } = await start(undefined, PREVIOUS);
     await code("limit", "team", "42", { cost: 3_400, plan: "pro" });

@@ -1,4 +1,4 @@
-/** The dashboard's limited clients next to version 0.11.0. */
+/** The dashboard's limited clients next to version 0.12.0. */
 import { expect, it } from "vitest";
 import { PREVIOUS } from "../../previous-release.ts";
 import { MINUTE } from "../support/deployment.ts";
@@ -8,7 +8,7 @@ const source = PREVIOUS;
 const { at, advance, getSite, deployEmpty, send, exhaust, openDashboard } = useShop();
 
 it.skipIf(source === undefined)(
-  "today's objects list the clients of Workers of 0.11.0, and a rollback reads them",
+  "today's objects list the clients of Workers of 0.12.0, and a rollback reads them",
   async () => {
     await deployEmpty({ source });
     await exhaust(ANN);
@@ -27,7 +27,7 @@ it.skipIf(source === undefined)(
   },
 );
 
-it.skipIf(source === undefined)("objects of 0.11.0 list the clients of today's Workers", async () => {
+it.skipIf(source === undefined)("objects of 0.12.0 list the clients of today's Workers", async () => {
   await getSite().redeployObjects({ source });
   await exhaust(BYSTANDER);
   await advance(5 * MINUTE);

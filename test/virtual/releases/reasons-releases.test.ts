@@ -1,4 +1,4 @@
-/** Bans and overrides with reasons next to version 0.11.0. */
+/** Bans and overrides with reasons next to version 0.12.0. */
 import { serialize } from "node:v8";
 import { expect, it } from "vitest";
 import { PREVIOUS } from "../../previous-release.ts";
@@ -22,7 +22,7 @@ const STATUSES = [429, 429, 429, 429, 429, 200];
 
 it.skipIf(source === undefined).each([
   ["today's", undefined],
-  ["0.11.0's", source],
+  ["0.12.0's", source],
 ])(
   "entries with reasons apply in both versions with %s objects, and outlast a rollback",
   async (_, objects) => {

@@ -1,4 +1,4 @@
-/** Metrics and the dashboard's stream next to version 0.11.0. */
+/** Metrics and the dashboard's stream next to version 0.12.0. */
 import { expect, it } from "vitest";
 import { buildBars, RANGES, sumTraffic } from "../../../plugins/dashboard/page/traffic/traffic.ts";
 import { VirtualDashboard } from "../../../simulation/bill/dashboard.ts";
@@ -9,7 +9,7 @@ import { ADMIN_TOKEN, AS_ADMIN } from "../support/single-rule.ts";
 it.runIf(PREVIOUS).each([
   ["Workers", PREVIOUS, undefined],
   ["Durable Objects", undefined, PREVIOUS],
-])("an open dashboard counts a short visit once if the %s run 0.11.0", async (_, workers, objects) => {
+])("an open dashboard counts a short visit once if the %s run 0.12.0", async (_, workers, objects) => {
   const site = await deploy({
     rules: { api: { match: { path: "/api/*" }, limit: 1_000, window: "1m" } },
     env: { ADMIN_TOKEN },

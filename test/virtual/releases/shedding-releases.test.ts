@@ -1,4 +1,4 @@
-/** Claims and load shedding between version 0.11.0 and the current code. */
+/** Claims and load shedding between version 0.12.0 and the current code. */
 import { describe, expect, it } from "vitest";
 import { PREVIOUS } from "../../previous-release.ts";
 import { MINUTE, SECOND } from "../support/deployment.ts";
@@ -9,7 +9,7 @@ const NEW = { source: undefined, constants: SMALL_HUBS };
 const OLD = { source: PREVIOUS, constants: SMALL_HUBS };
 const RULE = { limit: 20, window: "1m" };
 
-describe.skipIf(PREVIOUS === undefined)("with version 0.11.0", () => {
+describe.skipIf(PREVIOUS === undefined)("with version 0.12.0", () => {
   it.each(["redeployWorkers", "redeployObjects"] as const)(
     "%s: the reports of many isolates add up",
     async (method) => {

@@ -1,4 +1,4 @@
-/** The model of slow handlers, with isolates or owners of version 0.11.0. */
+/** The model of slow handlers, with isolates or owners of version 0.12.0. */
 import { describe, expect, it } from "vitest";
 import { PREVIOUS } from "../../previous-release.ts";
 import { PROGRAMS, usesMiddleware } from "../models/slow-handlers/programs.ts";
@@ -12,7 +12,7 @@ describe.skipIf(PREVIOUS === undefined).each(SEEDS)("seed %i", (seed) => {
     }
     const scenario = chooseScenario(program, index, seed);
     const hasOldOwners = (seed + index) % 5 < 2;
-    it(`${name}, with ${hasOldOwners ? "owners" : "isolates"} of 0.11.0`, async () => {
+    it(`${name}, with ${hasOldOwners ? "owners" : "isolates"} of 0.12.0`, async () => {
       const problems = hasOldOwners
         ? await run(program, { ...scenario, oldObjects: PREVIOUS })
         : await run(program, { ...scenario, oldIsolates: PREVIOUS });
@@ -22,7 +22,7 @@ describe.skipIf(PREVIOUS === undefined).each(SEEDS)("seed %i", (seed) => {
 });
 
 it.skipIf(PREVIOUS === undefined)(
-  "in an isolate of 0.11.0, a request keeps waiting when an earlier one is served",
+  "in an isolate of 0.12.0, a request keeps waiting when an earlier one is served",
   async () => {
     const site = await deploy({
       source: PREVIOUS,

@@ -10,7 +10,7 @@ const confirm = { confirm: true };
 it.skipIf(PREVIOUS === undefined).each([
   ["a /64", "2001:db8::/64", "2001:db8::1"],
   ["a /32", "203.0.113.9/32", "203.0.113.9"],
-])("%s: after a rollback, 0.11.0 lifts the ban by its hash", async (_, range, address) => {
+])("%s: after a rollback, 0.12.0 lifts the ban by its hash", async (_, range, address) => {
   const site = await deploy({ rules: { login: rule } });
   await site.startIsolate().limiter.block("login", range, "forever", confirm);
   await site.advance(5 * SECOND);

@@ -1,4 +1,4 @@
-/** Site-wide bans from code, next to version 0.11.0. */
+/** Site-wide bans from code, next to version 0.12.0. */
 import { describe, expect, it } from "vitest";
 import { PREVIOUS } from "../../previous-release.ts";
 import { HOUR, SECOND } from "../support/deployment.ts";
@@ -7,7 +7,7 @@ import { deployTrap, getAddress, importBans, range, visit } from "../support/tra
 const source = PREVIOUS;
 const constants = { NETWORK_BANS_MAX: 5, BANS_PER_ROW: 3 };
 
-describe.skipIf(source === undefined)("beside version 0.11.0", () => {
+describe.skipIf(source === undefined)("beside version 0.12.0", () => {
   it("isolates of both versions apply each other's changes, with hubs of either version", async () => {
     const site = await deployTrap({ source, constants });
     const old = site.startIsolate();

@@ -31,8 +31,7 @@ export const policy = fc.record(
     limit: positive,
     grid: fc.record({ lengthMs: positive.map(durationMs), offsetMs: fc.nat().map(durationMs) }),
     calendar: fc.record({
-      // Version 0.11.0 refuses "forever", which `plan-windows-releases.test.ts` shows.
-      unit: fc.constantFrom(...CALENDAR_UNITS.filter((unit) => unit !== "forever")),
+      unit: fc.constantFrom(...CALENDAR_UNITS),
       timeZone: fc.constantFrom("UTC", "Europe/Berlin"),
     }),
     threshold: positive,

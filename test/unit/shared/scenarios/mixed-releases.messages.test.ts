@@ -1,4 +1,4 @@
-/** Version 0.11.0 decodes the messages of the current code, and the current code decodes what it encodes. */
+/** Version 0.12.0 decodes the messages of the current code, and the current code decodes what it encodes. */
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { PREVIOUS } from "../../../previous-release.ts";
@@ -14,7 +14,7 @@ import {
 describe.skipIf(PREVIOUS === undefined).each([
   ["from", previous, current],
   ["to", current, previous],
-])("%s version 0.11.0", (_direction, from, to) => {
+])("%s version 0.12.0", (_direction, from, to) => {
   it("lease requests and their replies are decoded unchanged", async () => {
     await fc.assert(
       fc.property(fc.array(fc.tuple(leaseRequest, leaseReply), { maxLength: 4 }), (pairs) => {

@@ -50,7 +50,7 @@ function getMaxExcess(admitted: readonly Admitted[], allowedIn: (ms: number) => 
   return getMaxExcess;
 }
 
-describe.skipIf(PREVIOUS === undefined)("a mixed fleet with version 0.11.0", () => {
+describe.skipIf(PREVIOUS === undefined)("a mixed fleet with version 0.12.0", () => {
   it.each(["sliding-window", "fixed-window", "token-bucket"])(
     "%s: allows no more than the limit, and the full limit again after two idle windows",
     async (algorithm) => {

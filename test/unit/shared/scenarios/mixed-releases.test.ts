@@ -1,4 +1,4 @@
-/** Isolates and owners of the current code and of version 0.11.0 run side by side, and share counters and bans. */
+/** Isolates and owners of the current code and of version 0.12.0 run side by side, and share counters and bans. */
 import { describe, expect, it } from "vitest";
 import { ACTIVE_TIMEOUT } from "../../../../shared/isolate/timeouts.ts";
 import { type EpochMs, epochMs } from "../../../../shared/time.ts";
@@ -17,7 +17,7 @@ const plus = (time: EpochMs, ms: number): EpochMs => epochMs(time + ms);
 const createFleet = (options: Partial<FleetOptions>): Fleet =>
   new Fleet({ rule: SLIDING, isolates: ["previous", "current"], owner: "current", ...options });
 
-describe.skipIf(PREVIOUS === undefined)("isolates of the current code and of version 0.11.0", () => {
+describe.skipIf(PREVIOUS === undefined)("isolates of the current code and of version 0.12.0", () => {
   it.each(BOTH)("share one limit at an owner with the %s code", (owner) => {
     const fleet = createFleet({ owner });
     const admitted = [0, 1, 0, 1].map((at) => fleet.countAllowed(at, 2));
@@ -99,7 +99,7 @@ describe.skipIf(PREVIOUS === undefined)("isolates of the current code and of ver
 });
 
 describe.skipIf(PREVIOUS === undefined)(
-  "an owner that switches between the current code and version 0.11.0",
+  "an owner that switches between the current code and version 0.12.0",
   () => {
     it.each(CHANGES)("%s keeps the counter, and counts each request once", (_title, from, to) => {
       const fleet = createFleet({ owner: from });
@@ -172,7 +172,7 @@ describe.skipIf(PREVIOUS === undefined)(
   },
 );
 
-describe.skipIf(PREVIOUS === undefined)("a calendar quota in a fleet with version 0.11.0", () => {
+describe.skipIf(PREVIOUS === undefined)("a calendar quota in a fleet with version 0.12.0", () => {
   const MONTHLY = { limit: 5, window: "month", threshold: 1, lease: 0, grace: 0 };
   const END = epochMs(Date.parse("2027-03-01T00:00Z"));
 

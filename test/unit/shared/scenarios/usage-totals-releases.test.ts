@@ -113,7 +113,7 @@ async function expectExactInvoices({
 
 test.each([1, 2])("invoices are exact with seed %i", (seed) => expectExactInvoices({ seed }));
 
-describe.skipIf(PREVIOUS === undefined)("with version 0.11.0, invoices are exact", () => {
+describe.skipIf(PREVIOUS === undefined)("with version 0.12.0, invoices are exact", () => {
   test("when half of the isolates run that version", () =>
     expectExactInvoices({ seed: 3, otherIsolates: released }));
   test("after a day of rollback", () => expectExactInvoices({ seed: 4, rollback: released }));

@@ -78,8 +78,7 @@ export class CentralCounter {
   readonly #lostMax: number;
   readonly #waitMs: number;
 
-  /** @param hasOldIsolates true for isolates of version 0.11.0, which wait no longer for a hold than for other quota */
-  constructor(program: Program, jobs: readonly Job[], hasOldIsolates: boolean) {
+  constructor(program: Program, jobs: readonly Job[]) {
     const { rule, hold = 1, credits = 0, windowMs = DAY } = program;
     this.#program = program;
     this.#charges = jobs.flatMap((job) => toCharge(job, program) ?? []);
@@ -88,7 +87,7 @@ export class CentralCounter {
     this.#hold = hold;
     this.#windowMs = windowMs;
     this.#isSlots = rule.algorithm === "concurrent";
-    this.#waitMs = this.#isSlots || hasOldIsolates ? WAIT_MS : getWaitMs(program.style);
+    this.#waitMs = this.#isSlots ? WAIT_MS : getWaitMs(program.style);
     this.#hasEvictions = jobs.some(({ evictedAt }) => evictedAt !== undefined);
     this.#lostMax = this.#hasEvictions ? Math.floor(rule.limit / (windowMs > 2 * MINUTE ? 16 : 4)) : 0;
   }

@@ -11,7 +11,7 @@ export interface Scenario {
   readonly isRemote: boolean;
   /** A deployment resets the objects, and lets running requests finish. */
   readonly event: "none" | "disconnects" | "evictions" | "deployment";
-  /** The source of version 0.11.0, which the isolates run, or the objects until a deployment. */
+  /** The source of version 0.12.0, which the isolates run, or the objects until a deployment. */
   readonly oldIsolates?: string | undefined;
   readonly oldObjects?: string | undefined;
 }
@@ -144,7 +144,6 @@ export async function run(program: Program, scenario: Scenario): Promise<Problem
     const counter = new CentralCounter(
       program,
       jobs.filter((job) => job.key === key),
-      scenario.oldIsolates !== undefined,
     );
     const { remaining, reason } = await admin.peek("work", key);
     const usage = rule.usage

@@ -225,10 +225,9 @@ export class Trial {
     await this.#settle();
   }
 
-  /** Version 0.11.0 looks for a key only where it finds an account. */
   async #repeatCharge({ key, jobs }: Customer): Promise<void> {
     const isolate = this.#getIsolate();
-    if (jobs.length > 0 && this.#seesAll(isolate[0]) && isolate[0].source === undefined) {
+    if (jobs.length > 0 && this.#seesAll(isolate[0])) {
       const repeat = await this.#call(isolate, "charge", key, 1, { idempotencyKey: this.#pick(jobs) });
       expect(repeat, "a repeated charge").toMatchObject({ duplicate: true });
     }
@@ -294,7 +293,7 @@ export class Trial {
 
   async #changeObjects(): Promise<void> {
     this.#hasOldObjects = !this.#hasOldObjects;
-    this.#steps.push(`objects of ${this.#hasOldObjects ? "0.11.0" : "today"}`);
+    this.#steps.push(`objects of ${this.#hasOldObjects ? "0.12.0" : "today"}`);
     await this.#site.advance(2 * SECOND);
     await this.#site.redeployObjects({ source: this.#hasOldObjects ? PREVIOUS : undefined });
     await this.#settle();

@@ -1,4 +1,4 @@
-/** Rules keep the ids that they have in version 0.11.0. Owners are named after these ids, so a changed id resets every counter. */
+/** Rules keep the ids that they have in version 0.12.0. Owners are named after these ids, so a changed id resets every counter. */
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { epochMs } from "../../../../../shared/time.ts";
@@ -65,7 +65,7 @@ const anyRule = fc
   )
   .map((fields) => ({ ...LOGIN, ...Object.fromEntries(fields) }));
 
-test.skipIf(PREVIOUS === undefined)("random rules have the same ids as in version 0.11.0", async () => {
+test.skipIf(PREVIOUS === undefined)("random rules have the same ids as in version 0.12.0", async () => {
   let accepted = 0;
   await fc.assert(
     fc.property(anyRule, (rule) => {
