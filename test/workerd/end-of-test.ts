@@ -9,6 +9,8 @@ import { aroundEach } from "vitest";
 const currentTest = new AsyncLocalStorage<{ hasEnded: boolean }>();
 
 aroundEach(async (runTest) => {
+  const test = { hasEnded: false };
+
   // A limiter's background work runs in the context of the test runner, which the runtime never cancels.
   const { setTimeout } = globalThis;
   globalThis.setTimeout = ((callback: (...args: unknown[]) => void, ms?: number, ...args: unknown[]) => {
@@ -19,13 +21,12 @@ aroundEach(async (runTest) => {
   // The reset closes a limiter's connection. It would reconnect, and so start a hub during every later test.
   const { addEventListener } = WebSocket.prototype;
   WebSocket.prototype.addEventListener = function (this: WebSocket, type, listener, options) {
-    const starter = currentTest.getStore();
+    const starter = currentTest.getStore() ?? test;
     const isLoss = (type === "close" || type === "error") && typeof listener === "function";
-    const guarded = isLoss ? (event: never) => starter?.hasEnded || listener(event) : listener;
+    const guarded = isLoss ? (event: never) => starter.hasEnded || listener(event) : listener;
     addEventListener.call(this, type, guarded as never, options);
   };
 
-  const test = { hasEnded: false };
   await currentTest.run(test, runTest);
 
   test.hasEnded = true;
