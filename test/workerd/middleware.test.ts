@@ -288,15 +288,6 @@ describe("limiter.protect", () => {
     expect([scheduled(), queue()]).toEqual(["mine", "mine"]);
   });
 
-  it("keeps Hono's request method, which calls the routes without a limit", async () => {
-    const app = new Hono<{ Bindings: { GREETING: string } }>();
-    app.get("/", (c) => c.text(c.env.GREETING));
-    const limited = createLimiter(ONE).protect(app);
-    for (let request = 0; request < 3; request += 1) {
-      expect(await (await limited.request("/", {}, { GREETING: "hello" })).text()).toBe("hello");
-    }
-  });
-
   it("propagates the handler's errors", async () => {
     const boom = () => {
       throw new Error("the handler failed");

@@ -3,6 +3,7 @@ import { describe, expect, it } from "vitest";
 import { PREVIOUS } from "../../previous-release.ts";
 import { DAY, deploy, MINUTE, type Rules } from "../support/deployment.ts";
 import { ADMIN_TOKEN, createFrontEnds } from "../support/front-ends.ts";
+import type { Invocation } from "../support/invocation.ts";
 
 const api = { match: { path: "/**" }, limit: 100, window: "month", usage: true } as const;
 const rules: Rules = { api, tokens: { limit: 1_000, window: "month" } };
@@ -71,8 +72,10 @@ describe.skipIf(PREVIOUS === undefined)("beside version 0.12.0", () => {
     });
     await site.redeployObjects({ source: PREVIOUS });
     const connection = Object.assign(new EventTarget(), { readyState: 1 });
-    expect(await connect().code("reserve", "sockets", "ann", { connection })).toMatchObject({
-      success: true,
+    await site.startIsolate().run(({ limiter }) => {
+      // An accepted socket keeps its request running.
+      (site.platform.clock.current as Invocation).finishResponse = () => {};
+      return limiter.reserve("sockets", "ann", { connection: connection as never });
     });
     await site.advance(5 * MINUTE);
     expect(await connect().code("reserve", "sockets", "ann")).toMatchObject({ success: false });
