@@ -8,9 +8,12 @@
  * Under a cutoff, owners announce only the keys with the lowest hashes. Their share doubles with each CUTOFF_STEP that
  * passes, so a cutoff ends by itself unless those keys still overload the hub.
  *
+ * An isolate that an overloaded hub refuses assumes a cutoff, and reports it with its next connections.
+ *
  * Invariant: a rule sheds until every claim that was dropped or withheld has ended.
  */
 import * as v from "valibot";
+import { FOREVER } from "../forever.ts";
 import { after, between, type DurationMs, durationMs, type EpochMs, NEVER } from "../time.ts";
 import { length } from "./fields.ts";
 
@@ -32,6 +35,9 @@ export const sheddingSchema = v.object({
 });
 export type Shedding = Readonly<v.InferOutput<typeof sheddingSchema>>;
 
+/** How long a rule has to shed because an isolate has assumed a cutoff. */
+export type AssumedShedding = readonly [ruleVersion: string, forMs: DurationMs, ruleName: string];
+
 /** Returns the fraction of keys that are still announced. */
 export const getAnnouncedFraction = ({ forMs }: Cutoff): number => 2 ** (-forMs / CUTOFF_STEP);
 
@@ -41,10 +47,12 @@ export const isCutOff = (key: string, cutoff: Cutoff | undefined): cutoff is Cut
 /** The cutoffs that a hub has set, or that an isolate has received, by rule version. */
 export class Cutoffs {
   readonly #cutoffs = new Map<string, { readonly until: EpochMs; readonly claimMs: DurationMs }>();
+  /** No cutoff applies from this time on. An isolate sets it while its hub has yet to learn of an assumed one. */
+  suspendedAt: EpochMs = FOREVER;
 
   get(ruleVersion: string, now: EpochMs): Cutoff | undefined {
     const cutoff = this.#cutoffs.get(ruleVersion);
-    return cutoff && cutoff.until > now
+    return cutoff && cutoff.until > now && this.suspendedAt > now
       ? { forMs: between(now, cutoff.until), claimMs: cutoff.claimMs }
       : undefined;
   }

@@ -110,6 +110,7 @@ export class FaultInjector {
       isolate: () => this.#replace(),
       step: () => this.#step(),
       evict: () => this.#flood(),
+      refuse: () => this.#refuse(),
     };
     for (const [fault, inject] of Object.entries(injections)) {
       if (!this.#plan.faults.has(fault as Fault)) {
@@ -163,6 +164,23 @@ export class FaultInjector {
     link.toOwner.overloaded = true;
     this.#world.scheduler.after(100 + this.#random() * 2_000, () => {
       link.toOwner.overloaded = false;
+    });
+  }
+
+  /** The hub also drops the connections from that POP, because a trial is too short for many renewals. */
+  #refuse(): void {
+    const isolate = this.#any(this.#world.isolates);
+    if (isolate === undefined) {
+      return;
+    }
+    this.#count("refuse");
+    const { toHub } = isolate.links;
+    toHub.overloaded = true;
+    for (const hub of this.#world.hubs) {
+      hub.disconnect(isolate.place);
+    }
+    this.#world.scheduler.after(500 + this.#random() * 8_000, () => {
+      toHub.overloaded = false;
     });
   }
 

@@ -17,6 +17,7 @@ export const FAULTS = {
   step: "a clock jumps back or forward by up to 2 s",
   broken: "all lease requests of an isolate or an owner fail, or a hub drops all announcements",
   overload: "an owner reports that it is overloaded",
+  refuse: "an overloaded hub refuses a POP's connections for a while",
   evict: "a flood of new clients evicts other clients from a small table",
   rules: "a request reaches an isolate whose rules are invalid",
   command: "an operator resets, bans, unblocks or unbans a client, or overrides its limit",

@@ -22,7 +22,7 @@ export class HubSocket {
   open = true;
   /** True once the hub has accepted it. */
   connected = false;
-  readonly #isolate: SocketEnd;
+  readonly isolate: SocketEnd;
   readonly #receive: (frame: Frame) => void;
   readonly #lost: () => void;
   readonly oneWayMs: number;
@@ -31,7 +31,7 @@ export class HubSocket {
   #lastArrival = 0;
 
   constructor(isolate: SocketEnd, oneWayMs: number, receive: (frame: Frame) => void, lost: () => void) {
-    this.#isolate = isolate;
+    this.isolate = isolate;
     this.place = isolate.place;
     this.oneWayMs = oneWayMs;
     this.#receive = receive;
@@ -41,13 +41,13 @@ export class HubSocket {
   send(frame: Frame): void {
     const arrival = this.leave();
     if (arrival !== undefined) {
-      this.#isolate.world.scheduler.at(arrival, () => this.arrive(frame));
+      this.isolate.world.scheduler.at(arrival, () => this.arrive(frame));
     }
   }
 
   /** Sends a frame from the hub. Returns its arrival time, or `undefined` if it is lost. */
   leave(): number | undefined {
-    const { world, links } = this.#isolate;
+    const { world, links } = this.isolate;
     const channel = links.fromHub;
     world.tally.frames += 1;
     if (channel.cut) {
@@ -68,10 +68,10 @@ export class HubSocket {
   }
 
   arrive(frame: Frame): void {
-    if (!this.open || !this.#isolate.alive) {
+    if (!this.open || !this.isolate.alive) {
       return;
     }
-    if (this.#isolate.links.fromHub.cut) {
+    if (this.isolate.links.fromHub.cut) {
       this.break();
     } else {
       this.#receive(frame);
@@ -83,7 +83,7 @@ export class HubSocket {
     if (!this.open) {
       return;
     }
-    const { world, links } = this.#isolate;
+    const { world, links } = this.isolate;
     if (links.fromHub.cut) {
       world.scheduler.after(RECOVERY_POLL_MS, () => this.break());
     } else {

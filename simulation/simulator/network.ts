@@ -12,7 +12,7 @@ export interface Channel {
   cut: boolean;
   /** Extra latency for each message. */
   delayMs: number;
-  /** If true, calls on this channel are refused by an overloaded owner. */
+  /** If true, calls on this channel are refused by an overloaded owner or hub. */
   overloaded: boolean;
 }
 

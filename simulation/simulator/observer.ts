@@ -7,6 +7,7 @@ import type { RuleChange } from "../../shared/protocol/change.ts";
 import type { CommandAction } from "../../shared/protocol/commands.ts";
 import type { Announcement, LeaseReply, LeaseRequest } from "../../shared/protocol/messages.ts";
 import type { Hub, HubObserver } from "./hub.ts";
+import type { SocketEnd } from "./hub-socket.ts";
 import type { Isolate, IsolateObserver } from "./isolate.ts";
 import type { ExecutedCommand, Owner, OwnerObserver } from "./owner.ts";
 import type { Request } from "./request.ts";
@@ -44,6 +45,10 @@ export class Observer implements IsolateObserver, OwnerObserver, HubObserver {
   onAnnouncementsAccepted(_hub: Hub, _announcements: readonly RetainedAnnouncement[]): void {}
   /** A hub has lost its memory. `hasLostWrite` is true if its claims were waiting to be written. */
   onHubRestarted(_hub: Hub, _hasLostWrite: boolean): void {}
+  /** An overloaded hub has refused an isolate's connection. */
+  onConnectionRefused(_isolate: SocketEnd): void {}
+  /** A hub has accepted an isolate's connection. */
+  onConnectionAccepted(_hub: Hub, _isolate: SocketEnd): void {}
   /** An announcement is about to reach an isolate. */
   onAnnouncementReceived(_isolate: Isolate, _announcement: Announcement): void {}
   /** Adds a line to the transcript. */

@@ -6,6 +6,7 @@
 import { once } from "../../cli/traffic/replay/simulation/scheduler.ts";
 import { FOREVER } from "../../shared/forever.ts";
 import { applyFrame } from "../../shared/isolate/announcements.ts";
+import { HubRefusals } from "../../shared/isolate/claims/shedding.ts";
 import type { Client } from "../../shared/isolate/clients/client.ts";
 import type { ClientStore } from "../../shared/isolate/clients/clients.ts";
 import { FirstFrameWait } from "../../shared/isolate/hub/first-frame.ts";
@@ -16,6 +17,7 @@ import { decodeFeed } from "../../shared/protocol/announcements.ts";
 import type { RuleChange } from "../../shared/protocol/change.ts";
 import { advanceCursor, type FeedCursor } from "../../shared/protocol/feed-cursor.ts";
 import type { Announcement, FeedFrame } from "../../shared/protocol/messages.ts";
+import type { AssumedShedding } from "../../shared/protocol/shedding.ts";
 import { getReconnectDelay } from "../../shared/retry-policy.ts";
 import { between, type EpochMs, NEVER } from "../../shared/time.ts";
 import type { Environment } from "./environment.ts";
@@ -24,7 +26,10 @@ import { type Frame, HubSocket, type SocketEnd } from "./hub-socket.ts";
 export interface SubscriberWorld extends Environment {
   /** How long a subscription lasts, and for how long before its end a request renews it. */
   readonly subscriptionTiming: WatchTiming;
-  hub(region: Region): { connect(socket: HubSocket, cursor: FeedCursor, listId: string): void };
+  hub(region: Region): {
+    connect(socket: HubSocket, cursor: FeedCursor, listId: string, assumed: readonly AssumedShedding[]): void;
+  };
+  readonly observer: { onConnectionRefused(isolate: SocketEnd): void };
 }
 
 export interface Subscriber extends SocketEnd {
@@ -42,6 +47,8 @@ export class Subscription {
   readonly #region: Region;
   readonly #cursor: FeedCursor = { feed: "", number: 0 };
   readonly #waiters: (() => void)[] = [];
+  /** A world has few clients, so a single one is enough for a cutoff. */
+  readonly #refusals = new HubRefusals(1);
   #socket: HubSocket | undefined;
   /** The virtual time from which a request renews the subscription, or `undefined` if there is none. */
   #renewAt: number | undefined;
@@ -133,6 +140,7 @@ export class Subscription {
     this.#socket = socket;
 
     const { connectMs } = world.subscriptionTiming;
+    const assumed = this.#refusals.listAssumed(clients, isolate.now());
     let isAccepted = false;
     const onTimeout = (): void => {
       if (!isAccepted && socket.open) {
@@ -144,15 +152,25 @@ export class Subscription {
       if (isAccepted || !socket.open || links.fromHub.cut) {
         return;
       }
+      if (links.toHub.overloaded) {
+        return this.#onRefused();
+      }
       isAccepted = true;
       socket.connected = true;
       this.#failures = 0;
-      world.hub(this.#region).connect(socket, this.#cursor, clients.listed.id);
+      world.hub(this.#region).connect(socket, this.#cursor, clients.listed.id, assumed);
     };
     world.scheduler.after(connectMs, onTimeout);
     world.network.carry(links.toHub, oneWayMs, accept, () =>
       world.scheduler.after(world.random() * connectMs, onTimeout),
     );
+  }
+
+  #onRefused(): void {
+    const isolate = this.#isolate;
+    isolate.world.observer.onConnectionRefused(isolate);
+    this.#flush(this.#refusals.onRefused(isolate.clients, isolate.now()));
+    this.#onLost();
   }
 
   #onLost(): void {

@@ -23,6 +23,7 @@ import {
   type Plan,
   type PlanSettings,
   withLateClaims,
+  withRefusals,
   withSmallHubs,
 } from "./plan.ts";
 import type { Request } from "./request.ts";
@@ -88,7 +89,11 @@ export function drawMainPlan(options: TrialOptions): MainPlan {
   const plan =
     options.claims === undefined
       ? drawn
-      : withSmallHubs(withLateClaims(drawn, getStream("claims")), getStream("hubs"));
+      : withRefusals(
+          withSmallHubs(withLateClaims(drawn, getStream("claims")), getStream("hubs")),
+          getStream("refusals"),
+          options,
+        );
   return {
     ...plan,
     rules: readRules(plan.definitions),

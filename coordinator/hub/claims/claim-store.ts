@@ -10,7 +10,12 @@ import { AnnouncementLoad } from "../../../shared/hub/announcement-load.ts";
 import { getClaimEnd, type RetainedAnnouncement } from "../../../shared/protocol/announcements.ts";
 import { getListTag } from "../../../shared/protocol/manual-state.ts";
 import type { Announcement } from "../../../shared/protocol/messages.ts";
-import { CUTOFF_STEP, type Cutoff, type Shedding } from "../../../shared/protocol/shedding.ts";
+import {
+  type AssumedShedding,
+  CUTOFF_STEP,
+  type Cutoff,
+  type Shedding,
+} from "../../../shared/protocol/shedding.ts";
 import { encodeTags, toClaimEntry } from "../../../shared/protocol/tag-table.ts";
 import { after, between, type DurationMs, durationMs, type EpochMs, later } from "../../../shared/time.ts";
 import type { Kv } from "../../kv.ts";
@@ -88,7 +93,25 @@ export class ClaimStore {
     if (coveredUntil >= after(after(now, cutoff.forMs), cutoff.claimMs)) {
       return undefined;
     }
-    return { ...NO_CLIENT, ruleVersion: busiest, ruleName: this.getRuleName(busiest), version: now, cutoff };
+    return this.#buildAnnouncement(busiest, cutoff, now);
+  }
+
+  /** Sheds for a cutoff that an isolate has assumed. Returns an announcement for the other hubs if the shedding grows. */
+  recordAssumed([ruleVersion, forMs, ruleName]: AssumedShedding, now: EpochMs): Announcement | undefined {
+    const isUncovered = this.#claims.getSheddingEnd(ruleVersion) < after(now, forMs);
+    if (!isUncovered) {
+      return undefined;
+    }
+
+    // The cutoff itself may have ended. Only the claims that it has withheld matter here.
+    const cutoff = { forMs: durationMs(0), claimMs: forMs };
+    this.setRuleName(ruleVersion, ruleName);
+    this.#coverCutoff(ruleVersion, cutoff, now);
+    return this.#buildAnnouncement(ruleVersion, cutoff, now);
+  }
+
+  #buildAnnouncement(ruleVersion: string, cutoff: Cutoff, now: EpochMs): Announcement {
+    return { ...NO_CLIENT, ruleVersion, ruleName: this.getRuleName(ruleVersion), version: now, cutoff };
   }
 
   getRuleName(ruleVersion: string): string | undefined {

@@ -31,6 +31,7 @@ export class KnownClaims {
 
   onFrame(claimTable: Uint8Array | undefined, now: EpochMs): void {
     this.#disconnectedAt = FOREVER;
+    this.cutoffs.suspendedAt = FOREVER;
     if (claimTable !== undefined) {
       [this.#table, this.#tableAt] = [new TagTable(claimTable), now];
     }

@@ -1,8 +1,8 @@
 /** Starts load shedding (`protocol/shedding.ts`) in an isolate. */
 
-import { CUTOFF_STEP, type Shedding } from "../../protocol/shedding.ts";
+import { type AssumedShedding, CUTOFF_STEP, type Shedding } from "../../protocol/shedding.ts";
 import { CLAIM_MAX } from "../../rules/bounds/lease-limits.ts";
-import { between, type DurationMs, durationMs, type EpochMs, NEVER } from "../../time.ts";
+import { after, between, type DurationMs, durationMs, type EpochMs, later, NEVER } from "../../time.ts";
 import type { Client } from "../clients/client.ts";
 import type { ClientStore } from "../clients/clients.ts";
 
@@ -42,12 +42,23 @@ export function applyShedding(
 /**
  * The connections that an overloaded hub has refused. The hub cannot state its cutoffs then, so the isolate assumes
  * them. Otherwise the overload would sustain itself.
+ *
+ * Owners then withhold claims and bans, so the other isolates have to shed load too. This isolate reports that with each
+ * connection until the shedding has ended. If the refusals stop and it still has no connection, it suspends its cutoffs.
  */
 export class HubRefusals {
   #firstAt: EpochMs = NEVER;
   #lastAt: EpochMs = NEVER;
   /** The clients that were claimed or blocked at the first refusal. */
   #earlier = new WeakSet<Client>();
+  /** When the last claim ends that an assumed cutoff may withhold, by rule version. */
+  readonly #shedsUntil = new Map<string, EpochMs>();
+  readonly #clientsMin: number;
+
+  /** @param clientsMin simulations lower it, so that a few clients reach it */
+  constructor(clientsMin: number = OVERLOAD_CLIENTS_MIN) {
+    this.#clientsMin = clientsMin;
+  }
 
   /** True if the hub has just refused a connection. An overloaded hub also accepts some, so that proves nothing. */
   isOngoing(now: EpochMs): boolean {
@@ -63,10 +74,12 @@ export class HubRefusals {
       [this.#firstAt, this.#earlier] = [now, new WeakSet(limited)];
     }
     this.#lastAt = now;
+    clients.knownClaims.cutoffs.suspendedAt = after(now, REFUSAL_GAP_MAX);
+
     const flooded = this.#findFloodedRule(limited, now);
     const counts = countByRule(limited);
     const rules = clients.rules.flatMap(({ version, window, blockFor = 0 }) => {
-      if ((counts.get(version) ?? 0) < OVERLOAD_CLIENTS_MIN) {
+      if ((counts.get(version) ?? 0) < this.#clientsMin) {
         return [];
       }
       const { claimMs: knownMs = CLAIM_MAX } = clients.knownClaims.cutoffs.get(version, now) ?? {};
@@ -74,7 +87,19 @@ export class HubRefusals {
       const cutoff = { forMs: OVERLOAD_CUTOFF, claimMs };
       return { ruleVersion: version, forMs: durationMs(OVERLOAD_CUTOFF + claimMs), cutoff };
     });
+
+    for (const { ruleVersion, forMs } of rules) {
+      this.#shedsUntil.set(ruleVersion, later(this.#shedsUntil.get(ruleVersion) ?? NEVER, after(now, forMs)));
+    }
     return applyShedding(clients, rules, now);
+  }
+
+  /** Returns what a new connection has to report to the hub. */
+  listAssumed({ rules }: ClientStore, now: EpochMs): readonly AssumedShedding[] {
+    return rules.flatMap(({ version, name }): AssumedShedding[] => {
+      const until = this.#shedsUntil.get(version) ?? NEVER;
+      return until > now ? [[version, between(now, until), name]] : [];
+    });
   }
 
   /**
@@ -87,7 +112,7 @@ export class HubRefusals {
     }
     const added = countByRule(limited.filter((client) => !this.#earlier.has(client)));
     const [busiest] = [...added].sort((a, b) => b[1] - a[1]);
-    return busiest !== undefined && busiest[1] >= OVERLOAD_CLIENTS_MIN ? busiest[0] : undefined;
+    return busiest !== undefined && busiest[1] >= this.#clientsMin ? busiest[0] : undefined;
   }
 }
 

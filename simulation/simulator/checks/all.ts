@@ -112,6 +112,16 @@ export class ObserverGroup extends Observer {
       observer.onHubRestarted(...args);
     }
   }
+  override onConnectionRefused(...args: Parameters<Observer["onConnectionRefused"]>): void {
+    for (const observer of this.#all) {
+      observer.onConnectionRefused(...args);
+    }
+  }
+  override onConnectionAccepted(...args: Parameters<Observer["onConnectionAccepted"]>): void {
+    for (const observer of this.#all) {
+      observer.onConnectionAccepted(...args);
+    }
+  }
   override note(...args: Parameters<Observer["note"]>): void {
     for (const observer of this.#all) {
       observer.note(...args);

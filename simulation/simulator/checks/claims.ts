@@ -4,6 +4,8 @@
  *
  * - A hub covers each claim that it has received, and whatever may be withheld under a cutoff that it has received.
  * - At least one hub covers a withheld claim. The others learn of the cutoff only from a later announcement.
+ * - If a refused isolate has assumed that cutoff, its hub covers the claim from when it accepts the isolate again. The
+ *   isolate passes the cutoff on only while it is being refused.
  * - A restarted hub may lose only short claims, unless it has received announcements faster than it may write.
  */
 
@@ -18,6 +20,7 @@ import { getListTag } from "../../../shared/protocol/manual-state.ts";
 import type { Announcement, LeaseReply, LeaseRequest } from "../../../shared/protocol/messages.ts";
 import { epochMs } from "../../../shared/time.ts";
 import type { Hub } from "../hub.ts";
+import type { SocketEnd } from "../hub-socket.ts";
 import type { Isolate } from "../isolate.ts";
 import type { ExecutedCommand, Owner } from "../owner.ts";
 import type { Request } from "../request.ts";
@@ -29,6 +32,19 @@ const END_PRECISION_MS = 251;
 
 /** A hub does not write a shorter claim. */
 const WRITTEN_MS = 10_000 + END_PRECISION_MS;
+
+/** An isolate counts as being refused for this long after a refusal, by its clock. */
+const REFUSED_MS = 10_000;
+
+/** An isolate whose hub has refused it, and has not accepted it since. */
+interface Refusal {
+  /** The latest refusal, by the isolate's clock. */
+  readonly at: number;
+  /** The accounts whose owners it has sent a cutoff since the first refusal. */
+  readonly accounts: Set<string>;
+  /** Their withheld claims that no hub covers, with ends in virtual time. */
+  readonly withheld: Map<string, { readonly ruleVersion: string; readonly end: number }>;
+}
 
 interface Claim {
   readonly ruleVersion: string;
@@ -58,6 +74,7 @@ export class ClaimsCovered extends Checker {
   readonly #receivedAt = new Map<Hub, number[]>();
   /** The most that each source's last lease request, or the reply to it, leaves to spend. */
   readonly #leases = new Map<string, { readonly seq: number; readonly cost: number }>();
+  readonly #refusals = new Map<SocketEnd, Refusal>();
   #hasLostWrite = false;
 
   constructor(truth: GroundTruth, report: Report, nothingFails: boolean) {
@@ -111,13 +128,40 @@ export class ClaimsCovered extends Checker {
     );
   }
 
-  override onLeaseRequestSent(
-    _isolate: Isolate,
-    { source, seq, credit, spent, sample }: LeaseRequest,
-    again: boolean,
-  ): void {
+  override onConnectionRefused(isolate: Isolate): void {
+    const { accounts = new Set<string>(), withheld = new Map() } = this.#refusals.get(isolate) ?? {};
+    this.#refusals.set(isolate, { at: isolate.now(), accounts, withheld });
+  }
+
+  override onConnectionAccepted(hub: Hub, isolate: SocketEnd): void {
+    const refusal = this.#refusals.get(isolate);
+    if (refusal === undefined) {
+      return;
+    }
+    this.#refusals.delete(isolate);
+
+    const from = hub.clock.now();
+    this.#receivedAt.getOrInsert(hub, []).push(from);
+    for (const [name, { ruleVersion, end }] of refusal.withheld) {
+      const claim = { ruleVersion, key: undefined, from, end: from + end - this.truth.world.scheduler.now };
+      this.#claims.get(hub)?.set(name, claim);
+    }
+    this.#checkHub(hub);
+  }
+
+  override onLeaseRequestSent(isolate: Isolate, request: LeaseRequest, again: boolean): void {
+    const { source, seq, credit, spent, sample, cutoff } = request;
     if (!again && sample === undefined) {
       this.#leases.set(source, { seq, cost: credit - spent });
+    }
+
+    const refusal = this.#refusals.get(isolate);
+    if (cutoff === undefined || refusal === undefined) {
+      return;
+    }
+    refusal.accounts.add(getAccountName(request));
+    if (!again && isolate.now() - refusal.at > REFUSED_MS) {
+      this.fail(`${isolate.name} still passes on a cutoff, although its hub no longer refuses it`);
     }
   }
 
@@ -152,7 +196,7 @@ export class ClaimsCovered extends Checker {
       return;
     }
 
-    const { tally } = this.truth.world;
+    const { tally, scheduler } = this.truth.world;
     const name = getAccountName({ rule: policy, key });
     let covering = 0;
     for (const [hub, claims] of this.#claims) {
@@ -168,7 +212,15 @@ export class ClaimsCovered extends Checker {
     if (covering < this.#claims.size) {
       tally.partlySheddingWorlds = 1;
     }
-    if (covering === 0 && !this.#hasLostWrite) {
+    if (covering > 0 || this.#hasLostWrite) {
+      return;
+    }
+
+    const refusals = [...this.#refusals.values()].filter(({ accounts }) => accounts.has(name));
+    for (const { withheld } of refusals) {
+      withheld.set(name, { ruleVersion: policy.version, end: scheduler.now + end - now });
+    }
+    if (refusals.length === 0) {
       this.fail(`${owner.name} withheld a claim of ${end - now} ms, but no hub sheds for that long`);
     }
   }

@@ -48,4 +48,16 @@ export const SHEDDING_MUTANTS: readonly Mutant[] = [
     edits: [edit("isolate/clients/clients.ts", "this.knownClaims.isShedding(rule.version, now)", "false")],
     ...SMALL_HUBS,
   },
+  {
+    name: "a refused isolate does not report the cutoff that it has assumed",
+    edits: [edit("isolate/claims/shedding.ts", "return until > now ?", "return false ?")],
+    ...SMALL_HUBS,
+    faults: ["refuse"],
+  },
+  {
+    name: "an isolate keeps an unreported cutoff after the refusals have stopped",
+    edits: [edit("protocol/shedding.ts", " && this.suspendedAt > now", "")],
+    ...SMALL_HUBS,
+    faults: ["refuse", "cut"],
+  },
 ];
