@@ -179,8 +179,17 @@ export class FaultInjector {
     for (const hub of this.#world.hubs) {
       hub.disconnect(isolate.place);
     }
-    this.#world.scheduler.after(500 + this.#random() * 8_000, () => {
+
+    // In half of the cases, the link is then down for a while, so that the isolates reconnect late.
+    const { scheduler } = this.#world;
+    const refusedMs = 500 + this.#random() * 6_000;
+    const downMs = this.#random() < 0.5 ? 0 : this.#random() * 25_000;
+    scheduler.after(refusedMs, () => {
       toHub.overloaded = false;
+      toHub.cut = !this.#over;
+      scheduler.after(downMs, () => {
+        toHub.cut = false;
+      });
     });
   }
 

@@ -153,7 +153,8 @@ export class Subscription {
         return;
       }
       if (links.toHub.overloaded) {
-        return this.#onRefused();
+        this.#onRefused();
+        return;
       }
       isAccepted = true;
       socket.connected = true;

@@ -58,6 +58,6 @@ export const SHEDDING_MUTANTS: readonly Mutant[] = [
     name: "an isolate keeps an unreported cutoff after the refusals have stopped",
     edits: [edit("protocol/shedding.ts", " && this.suspendedAt > now", "")],
     ...SMALL_HUBS,
-    faults: ["refuse", "cut"],
+    faults: ["refuse"],
   },
 ];
