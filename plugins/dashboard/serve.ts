@@ -8,11 +8,10 @@ import type { Env } from "../../platform/env.ts";
 import { getHotContext } from "../../platform/workers.ts";
 import { describeFault } from "../../shared/fault.ts";
 import type { HostAndPath } from "../../shared/request/url.ts";
-import { isSecretBinding } from "../../shared/rules/variables/variable-kinds.ts";
 import type { ResolvedConfig } from "../../worker/engine/config/config.ts";
 import type { WaitUntilContext } from "../../worker/engine/owners/wait-until.ts";
 import { getApiPrefix, handleApiRequest } from "../api/api.ts";
-import { normalizeToken } from "../api/auth/admin-token.ts";
+import { hasViewToken } from "../common/metrics-readers.ts";
 import { API_HEADERS, PAGE_HEADERS, PREFLIGHT_HEADERS, VITE_DEV_HEADERS } from "./page-headers.ts";
 
 /**
@@ -20,11 +19,7 @@ import { API_HEADERS, PAGE_HEADERS, PREFLIGHT_HEADERS, VITE_DEV_HEADERS } from "
  * path away from the user's site.
  */
 const hasDashboard = (env: Env): env is Env & Required<Pick<Env, "ASSETS">> =>
-  env.ASSETS !== undefined &&
-  [env.ADMIN_TOKEN, env.ADMIN_TOKEN_NEXT, env.VIEW_TOKEN, env.VIEW_TOKEN_NEXT].some(
-    (token) => normalizeToken(token) !== undefined || isSecretBinding(token),
-  ) &&
-  getApiPrefix(env) !== "";
+  env.ASSETS !== undefined && hasViewToken(env) && getApiPrefix(env) !== "";
 
 /** Handles a request to the API or to the dashboard. */
 export async function handleDashboardOrApi(

@@ -52,15 +52,11 @@ export const VARIABLE_TABLE = {
   FAIL_CLOSED_ON_BAD_CONFIG: PARSED,
 } as const;
 
+/** The tokens that can read the metrics and open the dashboard. */
+export const VIEW_TOKEN_NAMES = ["ADMIN_TOKEN", "ADMIN_TOKEN_NEXT", "VIEW_TOKEN", "VIEW_TOKEN_NEXT"] as const;
+
 /** The tokens of the HTTP API. If two have the same value, the earlier one decides what the caller may do. */
-export const API_TOKEN_NAMES = [
-  "ADMIN_TOKEN",
-  "ADMIN_TOKEN_NEXT",
-  "VIEW_TOKEN",
-  "VIEW_TOKEN_NEXT",
-  "COUNT_TOKEN",
-  "COUNT_TOKEN_NEXT",
-] as const;
+export const API_TOKEN_NAMES = [...VIEW_TOKEN_NAMES, "COUNT_TOKEN", "COUNT_TOKEN_NEXT"] as const;
 export type ApiTokenName = (typeof API_TOKEN_NAMES)[number];
 
 /** The variables that only the HTTP API reads. A Worker without the API may use these names for its own purposes. */
