@@ -18,6 +18,8 @@ export class LocalUsage {
   spent = 0;
   /** The part of `spent` that the owner is known to have counted. */
   confirmed = 0;
+  /** True if the owner has no row for that usage, and may have forgotten it (`owner/leases/first-write.ts`). */
+  isUnstored = false;
   /** When the cost of the last window was allowed. */
   readonly recent: RecentSpending;
   /** The usage estimate behind the quota that is reported to the client. */
@@ -43,6 +45,11 @@ export class LocalUsage {
               getCalendarWindow(blocks.calendar as ClientCalendar, at).end,
           };
     this.estimate = algorithm.createEstimate(windows, tagLo, this.recent, (now) => blocks.getLimit(now));
+  }
+
+  /** The part of `spent` that the owner is sure to remember. */
+  get stored(): number {
+    return this.isUnstored ? 0 : this.confirmed;
   }
 
   setCalendar(calendar: ClientCalendar | undefined): void {

@@ -445,7 +445,8 @@ export class LeaseState {
     if (idleAt !== NEVER && idleAt <= now) {
       this.#shouldReturn = true;
     }
-    const leaseMax = this.#usedAt < leasableSince ? 0 : this.#chooseLease(want, now);
+    const mayLease = this.#usedAt >= leasableSince;
+    const leaseMax = mayLease ? this.#chooseLease(want, now) : 0;
     if (leaseMax === 0) {
       this.#pace.onReturn();
     }
@@ -455,10 +456,9 @@ export class LeaseState {
     }
     const kept = balance.getReserved(now);
     const leased = balance.getSpendable(now);
-    // The owner counts a declared local allowance as a lease. For an idle client that may get no lease, that
-    // would only cause another call and delay the deletion of its row.
-    const isDormant = this.#usedAt < leasableSince && balance.getUsedOrReserved(now) === 0;
-    const localAllowance = isDormant ? 0 : balance.getLocalAllowance(floor, now);
+    // The owner counts a declared local allowance as a lease. For a client that may get no lease, returning it
+    // would only cost another call and another row.
+    const localAllowance = mayLease ? balance.getLocalAllowance(floor, now) : 0;
     // In a long window, a client that has become too slow for a lease returns it.
     const retained =
       leaseMax === 0 && isLongWindow(window) && leased > localAllowance
@@ -528,7 +528,7 @@ export class LeaseState {
    * requests. The caller must reserve it for them before any other request is decided.
    */
   onReply(
-    { spent, kept, credit, codeLimit }: LeaseRequest,
+    { spent, kept, credit, codeLimit, allowance }: LeaseRequest,
     reply: GrantReply,
     sentAt: EpochMs,
     now: EpochMs,
@@ -536,6 +536,7 @@ export class LeaseState {
     const { usage, balance } = this;
     balance.isInFlight = false;
     usage.confirm(spent, sentAt);
+    usage.isUnstored = allowance !== undefined && reply.epoch === 0;
     // The reply still includes what was released while the lease request was in flight. That quota may have
     // been granted under a higher limit, so it must not become a lease.
     const released = credit - balance.ceiling;
@@ -658,8 +659,9 @@ export class LeaseState {
     now: EpochMs,
   ): void {
     const { usage, balance } = this;
-    // The owner knows of everything up to `ceiling` while the lease lasts, and only of `confirmed` after that.
-    const known = balance.leaseUntil > now && !tell ? balance.ceiling : usage.confirmed;
+    // The owner knows of everything up to `ceiling` while the lease lasts, and only of `stored` after that.
+    const knowsCeiling = balance.leaseUntil > now && !tell && !usage.isUnstored;
+    const known = knowsCeiling ? balance.ceiling : usage.stored;
     if (!passive && usage.spent > known) {
       balance.scheduleReport(after(now, delayMs));
     }

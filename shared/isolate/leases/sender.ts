@@ -32,7 +32,7 @@ import {
   type LeaseRequest,
   REVOKE_TIMEOUT,
 } from "../../protocol/messages.ts";
-import { type Cutoffs, isCutOff } from "../../protocol/shedding.ts";
+import { isCutOff } from "../../protocol/shedding.ts";
 import { getRetryDelay } from "../../retry-policy.ts";
 import { dependsOnResponse } from "../../rules/costs/response-cost.ts";
 import { buildLimitFields } from "../../rules/policy.ts";
@@ -40,6 +40,7 @@ import { getWindowAlignment } from "../../rules/window-alignment.ts";
 import { sumCosts } from "../../spending.ts";
 import type { DurationMs, EpochMs } from "../../time.ts";
 import { after, between, durationMs, earlier, later, NEVER, soonest } from "../../time.ts";
+import type { KnownClaims } from "../claims/known-claims.ts";
 import type { ClientState } from "../clients/client-state.ts";
 import type { ClientTable } from "../clients/client-table.ts";
 import { type FailureCause, Outage } from "../outages/outage.ts";
@@ -125,7 +126,7 @@ interface SenderStore {
   readonly table: ClientTable;
   readonly leasableSince: EpochMs;
   readonly hubOutageAt: EpochMs;
-  readonly knownClaims: { readonly cutoffs: Cutoffs };
+  readonly knownClaims: Pick<KnownClaims, "cutoffs" | "isShedding">;
   readonly listed: { readonly isOutdated: boolean };
 }
 
@@ -385,6 +386,9 @@ export class LeaseSender {
           this.mayLease(now) ? this.#clients.leasableSince : FOREVER,
         );
     const cutoff = this.#clients.knownClaims.cutoffs.get(rule.version, now);
+    const mayGoUnstored =
+      this.#clients.knownClaims.isShedding(rule.version, now) && !lease.limits.mustAskOwner;
+    const allowance = mayGoUnstored ? lease.limits.reportThreshold - floor(now) : 0;
     const isCostKnown = !dependsOnResponse(rule);
     const isOnce = isCostKnown && !report.refill && waiters.length > 0 && report.kept === 0;
     const shortHold = isCostKnown && waiters.length + report.kept > 0;
@@ -416,6 +420,7 @@ export class LeaseSender {
       ...(fallback && { fallback }),
       ...(isLast && { isLast }),
       ...(cutoff && { cutoff }),
+      ...(allowance > 0 && { allowance }),
       ...(!passive && this.usageHandover?.getFields(seq, isOnce)),
     };
     const giveUpMs = this.deadline + revokeMs;

@@ -3,6 +3,7 @@ import { edit, type Mutant } from "./mutant.ts";
 
 const SMALL_HUBS = { claims: "drawn", faults: [], caughtBy: ["claims-covered"] } as const;
 const CLAIM_STORE = "../coordinator/hub/claims/claim-store.ts";
+const FIRST_WRITE = "owner/leases/first-write.ts";
 
 export const SHEDDING_MUTANTS: readonly Mutant[] = [
   {
@@ -59,5 +60,39 @@ export const SHEDDING_MUTANTS: readonly Mutant[] = [
     edits: [edit("protocol/shedding.ts", " && this.suspendedAt > now", "")],
     ...SMALL_HUBS,
     faults: ["refuse"],
+  },
+  {
+    name: "while a rule sheds, an owner writes no row for a lease, or beyond the local allowance",
+    edits: [edit(FIRST_WRITE, "!holdsQuota && sumCosts(account.slots) <= allowance", "true")],
+    ...SMALL_HUBS,
+    caughtBy: ["write-ahead"],
+  },
+  {
+    name: "while a rule sheds, an owner writes no row in a long window",
+    edits: [edit(FIRST_WRITE, "!storesLoneSamples(limit, threshold, grid.lengthMs)", "true")],
+    ...SMALL_HUBS,
+    caughtBy: ["write-ahead"],
+  },
+  {
+    name: "an owner keeps an account in memory after deleting its row, if it began while the rule shed",
+    edits: [
+      edit(
+        FIRST_WRITE,
+        "const holdsQuota =",
+        "Object.assign(account.leases, { isKept: true });\n  const holdsQuota =",
+      ),
+      edit(
+        "owner/accounts.ts",
+        "expired.push(name);\n        this.#accounts.delete(name);",
+        "expired.push(name);",
+      ),
+      edit(
+        "owner/accounts.ts",
+        "if (!this.#withPending.has(name)) {",
+        "if (!this.#withPending.has(name) && !this.#accounts.get(name).leases.isKept) {",
+      ),
+    ],
+    ...SMALL_HUBS,
+    caughtBy: ["idle-state-deleted"],
   },
 ];
