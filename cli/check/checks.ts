@@ -13,6 +13,7 @@ import { previewCheck } from "./config-warnings/previews.ts";
 import { proxyCheck } from "./config-warnings/proxies.ts";
 import { buildGuardCheck, relatedWorkerCheck } from "./config-warnings/related-workers.ts";
 import { serviceCheck, serviceClientCheck } from "./config-warnings/service-binding.ts";
+import { sharedMetricsCheck } from "./config-warnings/shared-metrics.ts";
 import { allowOptionCheck, allowVariableCheck } from "./config-warnings/site-allow-list.ts";
 import { subrequestCheck } from "./config-warnings/subrequests.ts";
 import {
@@ -88,6 +89,7 @@ export const CHECKS: readonly Check<string>[] = [
   betterAuthCheck,
   relatedWorkerCheck,
   analyticsCheck,
+  sharedMetricsCheck,
   previewCheck,
   proxyCheck,
   corsCheck,
