@@ -1,6 +1,7 @@
 /** Each timer uses CPU time of the request that holds the hub connection, so an idle isolate fires few of them. */
 import { describe, expect, it } from "vitest";
 import { deploy, MINUTE, type Rules, SECOND } from "../support/deployment.ts";
+import { ADMIN_TOKEN } from "../support/single-rule.ts";
 import { countTimers } from "../support/timers.ts";
 
 const API: Rules = { api: { match: { path: "/api/*" }, limit: 100, window: "1m" } };
@@ -65,7 +66,7 @@ describe.each(["core", "index"] as const)("with the entry %s", (entry) => {
 });
 
 it("an idle isolate reports at once when its hub asks for the busiest clients", async () => {
-  const site = await deploy({ rules: API });
+  const site = await deploy({ rules: API, env: { ADMIN_TOKEN } });
   const [isolate, operator] = site.startIsolates(2);
   await Promise.all([isolate.fetch("/api/items"), site.advance(7.5 * SECOND)]);
   expect(await operator.object("weur").busiest()).toMatchObject([{ used: 1 }]);

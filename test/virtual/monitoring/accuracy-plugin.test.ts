@@ -20,7 +20,7 @@ import {
   type Rules,
   SECOND,
 } from "../support/deployment.ts";
-import { getEngine } from "../support/single-rule.ts";
+import { ADMIN_TOKEN, getEngine } from "../support/single-rule.ts";
 
 /** The start of a minute. */
 const T0 = 30_000_000 * MINUTE;
@@ -29,7 +29,7 @@ const W0 = 30_000_000;
 let site: Deployment;
 let caller: Isolate<DefaultWorker>;
 beforeEach(async () => {
-  site = await deploy({ start: T0 });
+  site = await deploy({ start: T0, env: { ADMIN_TOKEN } });
   caller = site.startIsolate();
 });
 
