@@ -13,6 +13,7 @@ describe.each(["core", "index"] as const)("with the entry %s", (entry) => {
   const deploySite = (rules: Rules) =>
     deploy({
       rules,
+      env: { ADMIN_TOKEN },
       objects: ({ load }) => load(entry),
       worker({ load }) {
         const limiter = load(entry as "core").createLimiter({ rules });
