@@ -39,7 +39,8 @@ const definition: PluginDefinition = { kind: "built-in", name: "accuracy", attac
 
 /**
  * Counts 1 % of the clients exactly as well, and compares the decisions. `/metrics` and the dashboard show
- * the result. It is off in a Worker that has no `ADMIN_TOKEN`, `VIEW_TOKEN` or ANALYTICS. The Durable Objects need `accuracyObjects`.
+ * the result. It is off in a Worker that has no `ADMIN_TOKEN`, `VIEW_TOKEN` or ANALYTICS.
+ * The Durable Objects need `accuracyObjects`.
  *
  * @example
  * export class KeyOwner extends createKeyOwner([metricsObjects, accuracyObjects]) {}
