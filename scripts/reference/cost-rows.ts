@@ -3,6 +3,7 @@
 /** The workloads that the README shows, with its description of each. */
 const DESCRIPTIONS: Readonly<Record<string, string>> = {
   "log-minute": "100 per minute, a small site's real access log",
+  "log-minute-token": "The same with the dashboard",
   "flood-one-client-minute": "100 per minute, one client sends 1,000 per second",
   "month-1/s-x4": "Monthly quota, a customer sends one request per second",
   "month-1/min-x4": "Monthly quota, a customer sends one request per minute",
