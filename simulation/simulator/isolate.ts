@@ -46,6 +46,7 @@ export interface IsolateObserver extends CallObserver {
   onReplyReceived(isolate: Isolate, leaseRequest: LeaseRequest, reply: LeaseReply): void;
   onAnnouncementReceived(isolate: Isolate, announcement: Announcement): void;
   onRuleChangeReceived(isolate: Isolate, change: RuleChange): void;
+  onConnectionRefused(isolate: Isolate): void;
 }
 
 /** What an isolate needs from its world. */
