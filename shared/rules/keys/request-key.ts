@@ -70,6 +70,10 @@ export interface CountedRequest extends KeyAndCost {
   readonly isPreflight: boolean;
   /** True if this is a preflight that the rule does not count. */
   isFreePreflight(ruleIndex: number): boolean;
+  /** Returns the key of the client's own counter, which a preflight does not use. */
+  getClientKey(ruleIndex: number): KeyMessage;
+  /** Selects one of a preflight's two counters. With `limit`, the counter gets that limit instead of the request's. */
+  selectPreflightCounter(ruleIndex: number, isSecond: boolean, limit: number | undefined): void;
   /** Returns a preflight's key if it is in the URL, where it may be a credential. */
   getUrlKey(ruleIndex: number): KeyMessage | undefined;
   /** True if the request lacks its key, and the rule has `missing = "skip"`. */
@@ -103,15 +107,23 @@ export const CUSTOM_PREFIX = "key=";
 /** The prefix of the key under which CORS preflights are counted. No key part has this name. */
 const PREFLIGHT_PREFIX = "preflight&";
 /**
- * The prefix for preflights while the client is over its limit. A web page can read the rejection of its
+ * The prefix of the second counter, for preflights while the client is rejected. A web page can read the rejection of its
  * request only if the preflight passes, so these preflights need their own quota.
  */
 const DENIED_PREFLIGHT_PREFIX = "preflight:denied&";
 /** A client may have a separate counter under each of these prefixes. */
 export const PREFLIGHT_PREFIXES: readonly string[] = [PREFLIGHT_PREFIX, DENIED_PREFLIGHT_PREFIX];
 
-export const getPreflightPrefix = (isOverLimit: boolean): string =>
-  isOverLimit ? DENIED_PREFLIGHT_PREFIX : PREFLIGHT_PREFIX;
+export const getPreflightPrefix = (isSecond: boolean): string =>
+  isSecond ? DENIED_PREFLIGHT_PREFIX : PREFLIGHT_PREFIX;
+
+/** True for a rule or a plan only for `OPTIONS`, whose purpose is to count preflights. */
+export const isOnlyForPreflights = ({ plan, match }: Rule): boolean =>
+  plan?.name === "OPTIONS" || match.methods?.join() === "OPTIONS";
+
+/** True if the rule does not count a preflight to which the handler only responds with CORS headers. */
+export const givesPreflightsBack = (rule: Rule): boolean =>
+  rule.count !== undefined && !isOnlyForPreflights(rule);
 
 /**
  * Returns the readable form of a custom key. It never collides with a key that is extracted from a request.
@@ -196,20 +208,24 @@ export class KeyExtractor {
   /**
    * True for a preflight that the rule must not count, because the rule bills the actual request, or may give it another
    * key or limit.
+   * @param attributes `undefined` to ask about every preflight that a browser could send
    * @param isSetByCode true if the application supplies the key or the limit
    */
-  isFreePreflight(attributes: RequestAttributes, isSetByCode: boolean): boolean {
+  isFreePreflight(attributes: RequestAttributes | undefined, isSetByCode: boolean): boolean {
     const { parts, rule } = this;
-    const { plan, match, usage, algorithm } = rule;
-    const isForPreflights = plan?.name === "OPTIONS" || match.methods?.join() === "OPTIONS";
-    if (isForPreflights) {
+    const { plan, usage, algorithm } = rule;
+    if (isOnlyForPreflights(rule)) {
       return false;
     }
 
     // If the key has headers, the preflight is free if it lacks one, because the actual request then has another key.
     const headers = parts.filter(({ kind }) => KEY_PART_TRAITS[kind].source === "header");
     if (headers.length > 0) {
-      return headers.some((part) => getPartValue(part, attributes) === undefined);
+      return headers.some((part) =>
+        attributes === undefined
+          ? part.kind !== "header" || !isKnownHeader(part.name)
+          : getPartValue(part, attributes) === undefined,
+      );
     }
 
     if (isSetByCode || plan !== undefined || usage === true) {

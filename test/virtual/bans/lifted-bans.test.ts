@@ -30,7 +30,8 @@ it.each(["unban", "unblock"])(
     await site.advance(HOUR);
     expect(await send("203.0.113.1", 1)).toEqual([429]);
     expect(await callApi(isolate, route, { rule: "api", key: "203.0.113.1" })).toMatchObject({ found: true });
-    expect(await send("203.0.113.1", 6)).toEqual([200, 200, 200, 200, 200, 429]);
+    expect(await send("203.0.113.1", 5)).toEqual([200, 200, 200, 200, 200]);
+    expect((await send("203.0.113.1", 6)).at(-1)).toBe(429);
     expect(await send("203.0.113.2", 1)).toEqual([429]);
   },
 );

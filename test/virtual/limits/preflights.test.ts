@@ -84,14 +84,17 @@ it.each([
   },
 );
 
-it.each(["1h", "day"] as const)(
-  "a plain rule by IP address counts preflights in the fixed window %s",
-  async (window) => {
-    const site = await deploy({
-      rules: { site: { match: { path: "/**" }, limit: 3, window, algorithm: "fixed-window" } },
-    });
-    const isolate = site.startIsolate();
-    expect(await getStatuses([isolate], "/", { ...PREFLIGHT, count: 4 })).toEqual([200, 200, 200, 429]);
-    expect((await isolate.fetch("/")).status).toBe(200);
-  },
-);
+it.each([
+  ["1h", 6],
+  ["day", 3],
+] as const)("a plain rule by IP address counts preflights in the fixed window %s", async (window, passed) => {
+  const site = await deploy({
+    rules: { site: { match: { path: "/**" }, limit: 3, window, algorithm: "fixed-window" } },
+  });
+  const isolate = site.startIsolate();
+  expect(await getStatuses([isolate], "/", { ...PREFLIGHT, count: passed + 1 })).toEqual([
+    ...Array(passed).fill(200),
+    429,
+  ]);
+  expect((await isolate.fetch("/")).status).toBe(200);
+});

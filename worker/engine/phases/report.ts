@@ -36,7 +36,7 @@ export function reportDecision(
 
   // Plug-ins see no rejection of a request that was dropped, or that its caller attempts again.
   const isRejected = !decision.admitted;
-  if (isRejected && (decision.isDropped || parsedRequest.isRetried?.(decision))) {
+  if (isRejected && (decision.isDropped || request.defersRejection || parsedRequest.isRetried?.(decision))) {
     flushDue(deps, decision, ctx);
     return decision;
   }

@@ -59,6 +59,8 @@ export interface RequestToDecide<Parsed extends PipelineRequest = PipelineReques
   readonly connection: ClientConnection | undefined;
   /** Set for `peek` and `reserve`. */
   readonly question: OwnerQuestion | undefined;
+  /** True if the caller reports a rejection itself, because it may try another counter first. */
+  readonly defersRejection?: true;
   /** When an earlier phase called a rule's owner, until that call ends. The rule's deadline runs from that time. */
   calledAt?: Map<Rule, EpochMs>;
   /** Set if owners were asked in phase 1. */

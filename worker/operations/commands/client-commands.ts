@@ -2,7 +2,7 @@
 
 import { isNetworkHash } from "../../../shared/protocol/network-bans.ts";
 import { quote } from "../../../shared/quote.ts";
-import { PREFLIGHT_PREFIXES } from "../../../shared/rules/keys/request-key.ts";
+import { CUSTOM_PREFIX, PREFLIGHT_PREFIXES } from "../../../shared/rules/keys/request-key.ts";
 import { parseNetwork } from "../../../shared/rules/lists/network.ts";
 import { WHOLE_SITE } from "../../../shared/rules/lists/site-bans.ts";
 import { Unavailable } from "../../engine/errors.ts";
@@ -49,24 +49,34 @@ async function liftOwnRange(scope: Scope, call: ClientCall, target: Counter): Pr
   return true;
 }
 
+/** Each reset costs calls, and an application may send one at each login, so this leaves out as many counters as it can. */
+const mayCountPreflights = ({ rule, handle, resolved }: Counter): boolean =>
+  rule.match.methods?.includes("OPTIONS") !== false &&
+  !handle.extractor.isFreePreflight(undefined, resolved.text.startsWith(CUSTOM_PREFIX));
+
 /**
- * `block_for` also bans the counters of a client's preflights, which keeps a browser out. Returns true if the command
- * found something to undo there.
+ * The counters of a client's preflights keep a browser out if they are full, or if `block_for` has banned them. Returns true
+ * if the command found something to undo there.
  */
-async function liftPreflightBans(scope: Scope, targets: Targets, order: ClientCommand): Promise<boolean> {
-  if (order.kind !== "unban" && order.kind !== "unblock") {
-    return false;
-  }
+async function clearPreflightCounters(
+  scope: Scope,
+  targets: Targets,
+  order: ClientCommand,
+): Promise<boolean> {
+  const { kind } = order;
+  const liftsBan = kind === "unban" || kind === "unblock";
+  const resets = kind === "reset" || kind === "unblock";
 
   const counters = targets.flat().flatMap((target) => {
     if (!(target instanceof Counter) || target.byHash) {
       return [];
     }
     const { rule, handle, resolved } = target;
-    if ((rule.blockFor ?? handle.change?.blockForMs) === undefined) {
-      return [];
-    }
-    return PREFLIGHT_PREFIXES.flatMap((prefix) => lookUp(handle, prefix + resolved.text) ?? []);
+    const mayBeBanned = (rule.blockFor ?? handle.change?.blockForMs) !== undefined;
+    const isAffected = (liftsBan && mayBeBanned) || (resets && mayCountPreflights(target));
+    return isAffected
+      ? PREFLIGHT_PREFIXES.flatMap((prefix) => lookUp(handle, prefix + resolved.text) ?? [])
+      : [];
   });
 
   const action = toAction(order);
@@ -173,8 +183,8 @@ async function runCommand(
   const problem = findIneffectiveChange(resolved, outcome) ?? (await checkKey(resolved, outcome));
   const warning = joinWarnings([problem, findOverlap(resolved)]);
 
-  const hadPreflightBan = await liftPreflightBans(scope, targets, order);
-  const changed = { ...outcome, warning, found: hadRangeBan || hadPreflightBan || outcome.found };
+  const hadPreflights = await clearPreflightCounters(scope, targets, order);
+  const changed = { ...outcome, warning, found: hadRangeBan || hadPreflights || outcome.found };
   return order.kind === "unban" ? addRejections(getWindowScope, changed) : changed;
 }
 

@@ -9,13 +9,13 @@ import {
   type SentLeaseRequest,
 } from "../../../../shared/isolate/leases/sender.ts";
 import type { WaitingRequest } from "../../../../shared/isolate/request-decider.ts";
-import { isQuotaExhausted } from "../../../../shared/isolate/view.ts";
+import { isClientExhausted } from "../../../../shared/isolate/view.ts";
 import type { KeyHasher } from "../../../../shared/keys/key.ts";
 import type { SpreadSample } from "../../../../shared/protocol/spread-sample.ts";
 import type { RequestAttributes } from "../../../../shared/request/attributes.ts";
 import { getCostAtHeaders, type ResponseAttributes } from "../../../../shared/rules/costs/response-cost.ts";
 import { refuseAmbiguousKeys } from "../../../../shared/rules/keys/ambiguous-keys.ts";
-import { type OverLimitCheck, ParsedRequest } from "../../../../shared/rules/keys/parsed-request.ts";
+import { ParsedRequest } from "../../../../shared/rules/keys/parsed-request.ts";
 import type { CountedRequest, KeyExtractor } from "../../../../shared/rules/keys/request-key.ts";
 import type { Matcher } from "../../../../shared/rules/matching/match.ts";
 import { RuleSet } from "../../../../shared/rules/rule-set.ts";
@@ -58,22 +58,22 @@ export class ReplayIsolate extends VirtualRuntime {
     this.#environment = environment;
   }
 
-  readonly #isOverLimit: OverLimitCheck = (ruleIndex, key) => {
-    const hasher = this.#environment.hashers[ruleIndex] as KeyHasher;
-    hasher.tag(key);
-    const slot = this.clients.table.lookup(hasher.hi, hasher.lo);
-    return slot >= 0 && isQuotaExhausted(this.clients, slot, this.now());
-  };
-
   /** Handles a request. `done` is not called if no rule covers it. */
   request(attributes: RequestAttributes, response: ResponseAttributes, done: DecisionCallback): void {
     const { match, countings } = this.#environment;
-    const keys = new ParsedRequest(countings, attributes, this.#isOverLimit);
+    const keys = new ParsedRequest(countings, attributes);
     let set = refuseAmbiguousKeys(keys.removeLifted(match(attributes, keys.client)), keys);
     if (set.refusedBy === undefined && keys.isPreflight) {
       set = RuleSet.empty(this.clients.rules, true).withRules(
         set.indexes.filter((index) => !keys.isFreePreflight(index)),
       );
+      for (const index of set.indexes) {
+        keys.selectPreflightCounter(
+          index,
+          isClientExhausted(this.clients, index, keys, this.now()),
+          undefined,
+        );
+      }
     }
     if (set.isEmpty) {
       return;

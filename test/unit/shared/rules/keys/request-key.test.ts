@@ -292,25 +292,16 @@ describe("a CORS preflight", () => {
     expect([custom.getKeyText(0), custom.getKey(0)]).toEqual(["preflight&key=me", "preflight&key=me"]);
   });
 
-  test("uses a second preflight counter while the client is over the limit, and keeps its key once it is chosen", () => {
-    let isExhausted = true;
-    const lookups: unknown[] = [];
-    const parse = () =>
-      new ParsedRequest(
-        [new KeyExtractor(parseTestRule({ key: ["path"] }))],
-        createAttributes(preflight),
-        (ruleIndex, key) => {
-          lookups.push([ruleIndex, key]);
-          return isExhausted;
-        },
-      );
-    const parsed = parse();
+  test("uses the selected preflight counter and limit, and still knows the client's own key", () => {
+    const extractor = new KeyExtractor(parseTestRule({ key: ["path"] }));
+    const parsed = new ParsedRequest([extractor], createAttributes(preflight));
     const text = "preflight:denied&path=/";
-    expect(parsed.getKey(0)).toBe(text);
-    expect(resolveLookupKey(new KeyExtractor(parseTestRule({ key: ["path"] })), text)?.text).toBe(text);
-    isExhausted = false;
-    expect([parsed.getKey(0), parsed.getKeyText(0)]).toEqual([text, text]);
-    expect(lookups).toEqual([[0, "path=/"]]);
-    expect(parse().getKey(0)).toBe("preflight&path=/");
+
+    parsed.selectPreflightCounter(0, true, 7);
+    expect([parsed.getKey(0), parsed.getLimit(0), parsed.getClientKey(0)]).toEqual([text, 7, "path=/"]);
+    expect(resolveLookupKey(extractor, text)?.text).toBe(text);
+
+    parsed.selectPreflightCounter(0, false, undefined);
+    expect(parsed.getKey(0)).toBe("preflight&path=/");
   });
 });
