@@ -125,7 +125,9 @@ describe.runIf(inject("isInstalled"))("with the real packages", () => {
       Client: new (info: object) => McpClient;
       StreamableHTTPClientTransport: new (url: URL, options: object) => object;
     }>("@modelcontextprotocol/client");
-    const { url } = await startWorker(createProject("mcp"), "src/mcp.ts");
+    const folder = createProject("mcp");
+    replaceInFile(join(folder, "src/mcp.ts"), 'limit: 60, window: "1m"', 'limit: 1, window: "forever"');
+    const { url } = await startWorker(folder, "src/mcp.ts");
     const connect = async (ip: string): Promise<McpClient> => {
       const client = new Client({ name: "test", version: "1.0.0" });
       const requestInit = { headers: { "CF-Connecting-IP": ip } };
@@ -143,6 +145,10 @@ describe.runIf(inject("isInstalled"))("with the real packages", () => {
     expect(results[3]?.content[0]?.text).toMatch(/^Rate limit exceeded\. Try again in [1-9]\d* seconds\.$/);
     expect(await client.callTool({ name: "search", arguments: { query: "sales" } })).toEqual({
       content: [{ type: "text", text: "Results for sales" }],
+    });
+    // No wait ends a limit in total.
+    expect(await client.callTool({ name: "search", arguments: { query: "sales" } })).toMatchObject({
+      content: [{ text: "Rate limit exceeded." }],
     });
     expect((await client.listTools()).tools).toHaveLength(2);
     expect((await (await connect("203.0.113.2")).callTool(report)).isError).toBeUndefined();

@@ -98,7 +98,7 @@ export class LoginSite {
         };
         return page.locator("p", { hasText: MESSAGE }).innerText();
       });
-      assert.deepEqual(messages, { "Wrong email or password.": 5, "Too many attempts. Try again later.": 1 });
+      assert.deepEqual(messages, { "Wrong email or password.": 5, "Too many attempts.": 1 });
     } finally {
       await browser.close();
     }

@@ -1,6 +1,6 @@
 /** A client must not escape a limit by padding its body beyond what the application's functions can read. */
 import { describe, expect, it } from "vitest";
-import { createLimiter } from "../../presets/library.ts";
+import { createLimiter, type LimitResult, toResponse } from "../../presets/library.ts";
 import { SMALL_BODY_MAX, type SmallBody } from "../../worker/http/small-body.ts";
 import { captureLog } from "./black-box.ts";
 import { type App, freshApp, getFetch } from "./fresh-app.ts";
@@ -90,8 +90,24 @@ describe("a body above 64 KiB", () => {
 
   it("is rejected if the cost function reads it and fails, and uses no quota", async () => {
     const app = create({ cost });
-    expect(await post(app)).toEqual([429, 429, 429]);
+    expect(await post(app)).toEqual([413, 413, 413]);
+    expect(await post(app, { isChunked: true })).toEqual([413, 413, 413]);
     expect(await post(app, { padding: "" })).toEqual([200, 200, 429]);
+  });
+
+  it("gets a rejection that says so, also from toResponse", async () => {
+    const limiter = createLimiter({ rules: { login: RULE } });
+    for (const onDenied of [undefined, (_request: Request, result: LimitResult) => toResponse(result)]) {
+      const worker = limiter.protect(() => new Response("ok"), "login", {
+        cost: (_request, { body }) => cost(body),
+        onDenied,
+      });
+      const response = await freshApp(getFetch(worker)).fetch("/", { method: "POST", body: `{}${PADDING}` });
+      expect(await response.json()).toMatchObject({
+        status: 413,
+        detail: "An upload can have at most 65536 bytes.",
+      });
+    }
   });
 
   it("is allowed if the cost function fails, but the response sets the final cost", async () => {

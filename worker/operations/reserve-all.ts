@@ -11,7 +11,7 @@ import { DEFAULT_HOLD_MS } from "../engine/owners/acquire.ts";
 import { forbidRepeat } from "../engine/owners/command.ts";
 import { type Call, resolveRequest, type Scope, shareCredentials } from "./call.ts";
 import type { Counter } from "./counter.ts";
-import { type CallOutcome, combineOutcomes } from "./outcome.ts";
+import { type CallOutcome, combineOutcomes, findLongestWait } from "./outcome.ts";
 import { type QueueOptions, reserve, settle } from "./reservations.ts";
 
 /** One rule's share of the call. */
@@ -20,6 +20,8 @@ interface Part {
   readonly counter: Counter;
   /** The reservation, while it is held. */
   held?: CallOutcome | undefined;
+  /** The outcome of the latest attempt. */
+  outcome?: CallOutcome;
 }
 
 /** An owner says "retry in a second" if the cost fits without the open reservations. Its clock may be ahead. */
@@ -29,7 +31,7 @@ const CONTESTED_RETRY_SECONDS = 2;
 const isContested = ({ result: { retryAfter }, account }: CallOutcome): boolean =>
   account !== undefined && !account.turn?.isFinal && retryAfter > 0 && retryAfter <= CONTESTED_RETRY_SECONDS;
 
-/** Releases what it holds if a rule rejects the call. The outcome of a rejection describes only the first such rule. */
+/** Releases what it holds if a rule rejects the call. The outcome of a rejection describes only the rule with the longest wait. */
 export async function reserveAll(
   scope: Scope,
   calls: readonly Call[],
@@ -56,6 +58,7 @@ export async function reserveAll(
       isPart: true,
     });
     part.held = outcome.receipt === undefined ? undefined : outcome;
+    part.outcome = outcome;
     return outcome;
   }
 
@@ -74,7 +77,7 @@ export async function reserveAll(
   }
 
   /** Returns the first rejection. Without a wait, it asks all owners at once. */
-  async function takeAll(open: readonly Part[]): Promise<readonly [Part, CallOutcome] | undefined> {
+  async function takeAll(open: readonly Part[]): Promise<CallOutcome | undefined> {
     const until = Date.now() + waitMs;
     const attempts = waitMs > 0 ? [] : open.map((part) => take(part));
     await Promise.allSettled(attempts);
@@ -85,13 +88,13 @@ export async function reserveAll(
         continue;
       }
       if (waitMs > 0 || part === parts[0] || !isContested(outcome)) {
-        return [part, outcome];
+        return outcome;
       }
 
       const later = open.slice(index + 1);
       await release(later, true);
       await take(part, CONTENTION_MAX);
-      return part.held ? takeAll(later) : [part, outcome];
+      return part.held ? takeAll(later) : part.outcome;
     }
     return undefined;
   }
@@ -107,7 +110,8 @@ export async function reserveAll(
     await release(parts, settled !== undefined);
   }
   if (rejection && !settled) {
-    const [{ counter }, outcome] = rejection;
+    const outcome = findLongestWait(parts.flatMap((part) => part.outcome ?? [])) ?? rejection;
+    const { counter } = parts.find((part) => part.outcome === outcome) as Part;
     if (counter.rule.usage && outcome.result.source === "owner") {
       counter.recordUsage(scope.background, false);
     }

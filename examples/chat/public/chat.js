@@ -128,8 +128,8 @@ async function send() {
     if (reply?.status === 200) {
       outbox.acknowledge(number);
       showNotice("");
-    } else if (reply?.status === 429) {
-      const seconds = reply.retryAfter ?? 1;
+    } else if (reply?.status === 429 && reply.retryAfter) {
+      const seconds = reply.retryAfter;
       showNotice(`You are sending too fast. Your message will be sent in ${seconds} s.`);
       await wait(1_000 * seconds);
     } else if (reply === undefined || reply.status >= 500) {
@@ -173,6 +173,7 @@ enter.addEventListener("submit", async (event) => {
   if (reply === undefined) return showNotice("The server is not responding. Try again.");
   if (reply.status === 429) {
     const minutes = Math.ceil(Number(reply.headers.get("Retry-After")) / 60);
+    if (minutes === 0) return showNotice("You are blocked.");
     const when = minutes < 100 ? `${minutes} min` : `${Math.ceil(minutes / 60)} h`;
     return showNotice(`There were too many wrong passwords or new names. Try again in ${when}.`);
   }

@@ -137,7 +137,8 @@ router.get("/:name/outbox", async (request, env) => {
     if (key === undefined) throw new StatusError(401, LOG_IN_AGAIN);
     // The POST route uses the same rule and key, so both share one counter.
     const { success, retryAfter } = await limiter.limit("sending", key, { request, connection: server });
-    if (!success) return { status: 429, retryAfter };
+    // Under a permanent ban, `retryAfter` is 0, and the page drops the message.
+    if (!success) return { status: 429, retryAfter, ...(retryAfter === 0 && { error: "You are blocked." }) };
     return { status: 200, ...(await deliver(name, parseFields(data), env)) };
   };
   let messages = 0;

@@ -15,7 +15,8 @@ const limiter = createLimiter({
 async function checkLimit(rule: RuleName<typeof limiter>, key: Key): Promise<CallToolResult | undefined> {
   const { success, retryAfter } = await limiter.limit(rule, key);
   if (success) return undefined;
-  const text = `Rate limit exceeded. Try again in ${retryAfter} seconds.`;
+  const text =
+    retryAfter > 0 ? `Rate limit exceeded. Try again in ${retryAfter} seconds.` : "Rate limit exceeded.";
   return { isError: true, content: [{ type: "text", text }] };
 }
 

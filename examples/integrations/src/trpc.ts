@@ -17,7 +17,8 @@ const limitedProcedure = (rule: RuleName<typeof limiter>) =>
   t.procedure.use(async ({ ctx, next }) => {
     const { success, retryAfter } = await limiter.limit(rule, ctx.request);
     if (success) return next();
-    throw new TRPCError({ code: "TOO_MANY_REQUESTS", message: `Try again in ${retryAfter} seconds.` });
+    const message = retryAfter > 0 ? `Try again in ${retryAfter} seconds.` : "Rate limit exceeded.";
+    throw new TRPCError({ code: "TOO_MANY_REQUESTS", message });
   });
 
 const router = t.router({

@@ -43,7 +43,10 @@ export const renderWelcome = (account: string, isUnderAttack: boolean): Response
 
 const relativeTime = new Intl.RelativeTimeFormat("en");
 
+/** @param seconds 0 if waiting does not help, as under a permanent ban */
 export function renderRejection(seconds: number): Response {
+  if (seconds === 0) return renderPage(429, "Blocked", "<p>You cannot log in from here.</p>");
+
   const when =
     seconds < 60
       ? relativeTime.format(seconds, "second")

@@ -95,6 +95,9 @@ export class LeaseState {
   #selectedAt: EpochMs = NEVER;
   /** An owner has replied, so the client's usage at other isolates is known. */
   hasReply = false;
+  /** True if the isolate knew of a claim when it sent the latest lease request, and the one that has the latest reply. */
+  #isAskingUnderClaim = false;
+  #isReplyUnderClaim = false;
   /** True from a reply until an announcement shows that quota has become free early, as after a refund. */
   isEstimateValid = false;
   /** The usage in the latest reply, minus the total that this isolate had spent when it asked. */
@@ -341,6 +344,15 @@ export class LeaseState {
     return this.balance.getLeased(now);
   }
 
+  /**
+   * True if the latest reply covers the client's usage at other isolates. They report their local allowances only after a
+   * claim, so a claim ends an older estimate.
+   */
+  isEstimateCurrent(now: EpochMs): boolean {
+    const isComplete = this.#isReplyUnderClaim || this.limits.localAllowance === 0;
+    return this.hasReply && (isComplete || !this.balance.isAllowanceSuspended(now));
+  }
+
   /** Returns until when this record holds state that a new record would lack. */
   knownUntil(now: EpochMs): EpochMs {
     const used =
@@ -484,6 +496,7 @@ export class LeaseState {
     balance.reportDueAt = NEVER;
     this.#refillAt = NEVER;
     balance.isInFlight = true;
+    this.#isAskingUnderClaim = balance.isAllowanceSuspended(now);
     this.#isReservedReported = kept > 0;
     this.blocks.expireOwnerVersion(now);
     return { ...this.getUsage(now, kept, refill), ...(refill && { leaseMax }) };
@@ -544,6 +557,7 @@ export class LeaseState {
     balance.leaseUntil = after(sentAt, reply.creditMs);
     this.#grantedAt = now;
     this.hasReply = true;
+    this.#isReplyUnderClaim = this.#isAskingUnderClaim;
     this.isEstimateValid = true;
     this.usedOffset = reply.used === undefined ? undefined : reply.used - spent;
     this.#hotPace = (reply.busy ? UNLEASED_PER_SECOND_BUSY : UNLEASED_PER_SECOND) / (reply.sources || 1);

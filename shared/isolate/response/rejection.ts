@@ -62,11 +62,11 @@ export const buildUnavailableBody = (detail: string): string =>
 /** The body of a 403: the client is on the rule's `deny` list. */
 export const buildForbiddenBody = (detail: string): string => buildProblemBody("Forbidden", 403, detail);
 
-/** An upload that a rule for bytes never allows. */
+/** An upload that a rule never allows. */
 export interface RejectedUpload {
   /** 411 if the request does not state its length, and 413 if that is above `max`. */
   readonly status: 411 | 413;
-  /** The rule's `cost.max`, in bytes. */
+  /** The rule's `cost.max`, or what its `cost` function can read, in bytes. */
   readonly max: number;
 }
 

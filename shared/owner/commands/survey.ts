@@ -28,7 +28,8 @@ export function buildSurvey(account: Account, now: EpochMs, overLimitUntil?: Epo
  */
 export function needsSurvey({ action, rule }: Command, account: Account | undefined, now: EpochMs): boolean {
   const { survey } = getTraits(action);
-  if (survey === "none" || knowsAllUsage(rule, account, now)) {
+  const isQuick = action.kind === "peek" && action.isQuick;
+  if (survey === "none" || isQuick || knowsAllUsage(rule, account, now)) {
     return false;
   }
   return (

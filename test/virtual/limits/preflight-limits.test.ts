@@ -132,7 +132,7 @@ it("under `count`, the guard against floods lets a large quota be spent within a
 it("a preflight is given back to the first of two middlewares", async () => {
   const { first } = await start({ count: "successes" }, {}, ({ createLimiter, rules }) => {
     const limiter = createLimiter({ rules });
-    return { limiter, fetch: limiter.protect(limiter.protect(respondWithCors)).fetch };
+    return { limiter, fetch: limiter.protect(limiter.protect(respondWithCors)).fetch } as never;
   });
   await postFromBrowser([first], 10, "/invalid");
   expect(await postFromBrowser([first], 8)).toBe(3);

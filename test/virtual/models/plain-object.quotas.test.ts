@@ -182,7 +182,12 @@ class Trial {
       const holds = { calls: calls.reserve(costs.calls), tokens: tokens.reserve(costs.tokens) };
       this.#open.push({ receipt: result.receipt, holds });
     } else {
-      this.#check(result, { success: false, rule: "calls" });
+      // The rule with the longest wait is named, and of equal ones the first.
+      const isLonger = calls.fitsWithoutHolds(costs.calls) && !tokens.fitsWithoutHolds(costs.tokens);
+      this.#check(result, {
+        success: false,
+        rule: isLonger && fault !== "second owner" ? "tokens" : "calls",
+      });
     }
   }
 

@@ -21,7 +21,7 @@ export interface DecisionEvent {
   readonly reason?: RejectionReason | undefined;
   /** How many milliseconds the request has waited for Durable Objects and in queues. It is 0 for a local decision. */
   readonly waitedMs?: number;
-  /** The name of the rule that rejected the request, else of the rule whose owner was asked, else of the first rule. */
+  /** The name of the rule that rejects the request for longest, else of the rule whose owner was asked, else of the first rule. */
   readonly rule: string;
   /** The hash of the client's key under that rule, as 32 hex digits. The HTTP API accepts it with `by=hash`. */
   readonly keyHash: string;

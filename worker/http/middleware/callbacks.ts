@@ -151,6 +151,8 @@ export class RequestCallbacks {
   readonly #body: RequestBody;
   /** False if the application had read the body before the limiter ran. */
   readonly #isBodyUnread: boolean;
+  /** The names of the rules whose `cost` function had no cost, because the body was too large for it. */
+  oversizedUnder: readonly string[] | undefined;
 
   constructor(
     plan: RoutePlan,
@@ -304,7 +306,11 @@ export class RequestCallbacks {
     // is rejected. If the response sets the final cost, a missing estimate does the client no favor.
     const guarded = this.#guardBody("cost", invoke, (value) => {
       mayUseRuleCost = true;
-      return rule.costAfter === undefined ? (value ?? Number.POSITIVE_INFINITY) : value;
+      if (value !== undefined || rule.costAfter !== undefined) {
+        return value;
+      }
+      this.oversizedUnder = [...(this.oversizedUnder ?? []), rule.name];
+      return Number.POSITIVE_INFINITY;
     });
 
     return andThen<number | undefined, CostResult>(guarded, (value) =>

@@ -42,6 +42,12 @@ export class PlainQuota {
     return cost <= this.status.remaining;
   }
 
+  /** False if the cost has to wait for the next period, even if all reservations are released. */
+  fitsWithoutHolds(cost: number): boolean {
+    const heldCredits = [...this.#holds].reduce((sum, { credits }) => sum + credits, 0);
+    return cost <= Math.max(0, this.#limit - this.#own) + this.#balance + heldCredits;
+  }
+
   setLimit(limit: number): void {
     if (limit > this.#limit) {
       this.#returnable = 0;

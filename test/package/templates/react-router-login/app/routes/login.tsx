@@ -12,7 +12,7 @@ export async function action({ request }: Route.ActionArgs) {
     () => verifyPassword(email, String(form.get("password"))),
     { failed: (user) => !user },
   );
-  if (rejection) return "Too many attempts. Try again later.";
+  if (rejection) return "Too many attempts.";
   if (!user) return "Wrong email or password.";
   // Start the session here.
   return "Welcome";

@@ -11,7 +11,7 @@ export const actions = {
       () => verifyPassword(email, String(form.get("password"))),
       { failed: (user) => !user },
     );
-    if (rejection) return fail(429, { message: "Too many attempts. Try again later." });
+    if (rejection) return fail(429, { message: "Too many attempts." });
     if (!user) return fail(400, { message: "Wrong email or password." });
     // Start the session here.
     return { message: "Welcome" };
