@@ -92,7 +92,7 @@ export function countRequest(
   return outcome;
 }
 
-/** Waits for the owners' replies, and in the queue if a rule has `over = "wait"`. */
+/** Forwards the decision to the owners, and waits for their replies. It also waits in the queue if a rule has `over = "wait"`. */
 async function askOwners(
   deps: PipelineDeps,
   request: RequestToDecide,
