@@ -55,7 +55,7 @@ import {
   commitChange,
   confirmUnchanged,
   getBanEffect,
-  getRefundLimit,
+  getStatedLimit,
   isReleased,
   keepLimitAndAnchor,
   keepPlan,
@@ -271,8 +271,7 @@ export function handleCharge(
     return refuse(error);
   }
 
-  // A background job may not know the client's plan.
-  beginChange(account, command.codeLimit === undefined ? keepPlan(account, command) : command, now);
+  beginChange(account, getStatedLimit(account, command), now);
   applyCharge(account, amount, now);
   const buildResult = (): CommandResult => ({ ...peek(account, 1, now), turn: { state: "settled" } });
   return commitChange(account, command, { isRevocation: takeBackLeases(account, now) }, buildResult, now);
@@ -317,7 +316,7 @@ export function handleAdjustment(
   if (action.type === "set-count") {
     noteAnchor(account, command.rule, now, true);
   }
-  const effect = detectNoChange(account, now, () => applyAdjustment(account, action, now));
+  const effect = detectNoChange(account, now, () => applyAdjustment(account, action, command.rule, now));
   if (isRefund(action)) {
     return commitRefund(account, command, before, effect, now);
   }
@@ -371,7 +370,8 @@ function commitRefund(
   effect: Pick<CommandResult, "found">,
   now: EpochMs,
 ): CommandOutcome {
-  const request = getRefundLimit(account, command);
+  // A refund does not replace the client's plan, but its reply describes the plan that it names.
+  const request = getStatedLimit(account, command);
   const buildResult = () => ({ ...peek(viewAccount(account, request, now), 1, now), ...effect });
   return commitChange(account, command, getRefundTriggers(account, before, now), buildResult, now);
 }

@@ -22,7 +22,7 @@ import { getAlgorithm } from "../quota/algorithms.ts";
 import { noteAnchor } from "../quota/anchor.ts";
 import { advanceAccount, chargeAccount } from "../quota/charges.ts";
 import { getLastExpiry } from "../quota/period-quota.ts";
-import { changeLimit } from "../quota/plan-window.ts";
+import { activateWindow } from "../quota/plan-window.ts";
 import { countUsage, getPeriodEnd, getUsedQuota } from "../quota/quota.ts";
 import { rearmMarks } from "../quota/remaining-warning.ts";
 import { decodeRow } from "../row.ts";
@@ -54,7 +54,7 @@ export function arrive(
   const isAlike = countAlike(account.policy, arriving.policy);
   if (isAlike && arriving.policy.windows && !account.policy.windows) {
     const { policy } = arriving;
-    changeLimit(arriving, { policy: { ...policy, windows: undefined } }, now, policy.windows?.[1]);
+    activateWindow(arriving, { policy: { ...policy, windows: undefined } }, now, policy.windows?.[1]);
   }
   const isReturn = account.away !== undefined && parcel.to.recalls === account.away.at;
   const counter = isAlike ? chooseCounter(account, arriving, isReturn, now) : { isTaken: false, added: 0 };
@@ -64,7 +64,7 @@ export function arrive(
   const topUp = takeNewTopUps(account, arriving, now);
 
   mergeBanAndOverride(account, arriving, parcel, isReturn, isFinal, now);
-  changeLimit(account, {}, now, isAlike ? arriving.policy.calendar?.unit : undefined);
+  activateWindow(account, {}, now, isAlike ? arriving.policy.calendar?.unit : undefined);
   const hasCredits = depositCredits(account, arriving, now);
   addKeys(account, arriving.idempotency ?? [], now);
   account.autoBan = ownAutoBan;
@@ -100,7 +100,7 @@ export function arrive(
   }
 
   // The rule may have been renamed since this address was last used.
-  changeLimit(account, { policy: { ...account.policy, name: parcel.to.policy.name } }, now);
+  activateWindow(account, { policy: { ...account.policy, name: parcel.to.policy.name } }, now);
   account.claimedBy ||= arriving.claimedBy;
   account.commandedAt = later(account.commandedAt, arriving.commandedAt);
   addPeers(account, [{ ...from, movedAt: at }]);
