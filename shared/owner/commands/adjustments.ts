@@ -19,6 +19,7 @@ import { type EpochMs, earlier, epochMs, later, NEVER } from "../../time.ts";
 import type { Account } from "../account.ts";
 import { cancelOverage, clearOverage } from "../billing/overage.ts";
 import { addFigures, countOwnUsage, notePrepaid, omitFromInvoice } from "../billing/payments.ts";
+import { recordUnreported } from "../billing/purchased-usage.ts";
 import { type Balance, deposit, withdraw } from "../credits/balance.ts";
 import {
   acceptCounter,
@@ -323,6 +324,7 @@ export function chargeUnreported(account: Account, cost: number, now: EpochMs): 
   const charge = (record: LeaseRecord, at: EpochMs, held: number): number => {
     const part = Math.max(0, Math.min(held, cost - countUsage(account, [], now)));
     if (part > 0) {
+      recordUnreported(account, record, part, now);
       chargeAccount(account, { at, cost: part }, now);
     }
     record.spent += part;

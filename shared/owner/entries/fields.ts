@@ -57,6 +57,7 @@ const FATES = {
   // Usage records are delivered from where they were made.
   pluginData: "stays",
   unrecorded: "stays",
+  unrecordedCost: "stays",
   endedTopUp: "stays",
   samples: "stays",
   waiting: "stays",

@@ -96,10 +96,9 @@ export function advanceAccount(account: Account, now: EpochMs): void {
   const windowMs = isConcurrency ? durationMs(0) : getReportWindow(policy);
   // A token bucket would still count a reservation or a grant long after it was released.
   const toCharge = leases.advance(windowMs, now, ALGORITHMS[policy.algorithm].refillsEvenly);
-  if (!isConcurrency) {
-    for (const spending of toCharge) {
-      chargeAccount(account, spending, now);
-    }
+  // A lost lease is on no invoice.
+  for (const spending of isConcurrency ? [] : toCharge) {
+    omitFromInvoice(account, now, () => chargeAccount(account, spending, now));
   }
 }
 
