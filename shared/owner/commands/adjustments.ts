@@ -44,7 +44,8 @@ import {
   listPurchasedUsage,
 } from "../quota/plan-window.ts";
 import { countUsage, getPeriodEnd, getQuota, getUsedQuota } from "../quota/quota.ts";
-import { rearmWarnings } from "../quota/warning.ts";
+import { getPlanLimit } from "../quota/warning-levels.ts";
+import { notePurchase, rearmWarnings } from "../quota/warning-records.ts";
 import { recordIdempotencyKey } from "./idempotency.ts";
 
 /** Usage from this time counts only in the window "forever". */
@@ -124,7 +125,13 @@ export function applyAdjustment(
   if (type !== "set-count") {
     applyRaisedLimit(account, now);
   }
-  rearmWarnings(account, now);
+
+  const isUsable = type === "add-credits" || (type === "top-up" && getPlanLimit(account) > 0);
+  if (isUsable && amount > 0) {
+    notePurchase(account, amount, type === "top-up", now);
+  } else if (type === "set-count" || type === "import-credits") {
+    rearmWarnings(account, now, true);
+  }
 }
 
 /** @param used the part of the amount that has paid for usage which the counter already has */

@@ -4,13 +4,7 @@ import { getCalendarWindow, getUsageCalendar } from "../../calendar.ts";
 import { scaleOverride } from "../../entries/override-rate.ts";
 import { FOREVER } from "../../forever.ts";
 import type { CommandResult } from "../../protocol/command-result.ts";
-import {
-  type ActionByKind,
-  type Adjustment,
-  type Command,
-  type CommandRefusal,
-  isCreditMark,
-} from "../../protocol/commands.ts";
+import type { ActionByKind, Adjustment, Command, CommandRefusal } from "../../protocol/commands.ts";
 import { getEntryId } from "../../protocol/entries.ts";
 import { ENTRY_DURATION_MAX } from "../../protocol/list-entries.ts";
 import { getMaxLimit } from "../../rules/bounds/capacity.ts";
@@ -35,8 +29,8 @@ import { adoptRuleChange } from "../quota/change.ts";
 import { expireOverdue } from "../quota/charges.ts";
 import { describeLastRequest, noteRequest } from "../quota/last-request.ts";
 import { getUsedQuota } from "../quota/quota.ts";
-import { rearmMarks } from "../quota/remaining-warning.ts";
 import { applyRequestLimit, viewAccount } from "../quota/request-limit.ts";
+import { inheritWarnings } from "../quota/warning-records.ts";
 import {
   applyAdjustment,
   applyRefund,
@@ -81,6 +75,8 @@ export function handlePeek(
   }
   // Otherwise an expired reservation would be shown as held until the next lease request.
   expireOverdue(account, now);
+  // An override may have ended.
+  inheritWarnings(account, now);
   const view = viewAccount(account, request, now);
   const result = peek(view, cost, now);
   if (cost === undefined) {
@@ -288,7 +284,6 @@ export function handleTransfer(
   if (error !== undefined) {
     return refuse(error);
   }
-  rearmMarks(account, now, true);
   return commitChange(account, command, { command: "other" }, () => inspectAccount(account, now), now);
 }
 
@@ -319,9 +314,6 @@ export function handleAdjustment(
   const effect = detectNoChange(account, now, () => applyAdjustment(account, action, command.rule, now));
   if (isRefund(action)) {
     return commitRefund(account, command, before, effect, now);
-  }
-  if (action.type !== "remove-credits" && !isCreditMark(action)) {
-    rearmMarks(account, now, action.type === "set-count");
   }
   const buildResult = () => ({ ...peek(account, 1, now), ...(action.type === "remove-credits" && effect) });
   return commitChange(account, command, { command: "other" }, buildResult, now);

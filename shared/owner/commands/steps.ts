@@ -72,11 +72,11 @@ export function beginChange(account: Account, request: StatedLimit, now: EpochMs
   };
 }
 
-/** Like `beginChange`, for a command that sends no warnings. It does not begin a period of `warn_remaining` either. */
+/** Like `beginChange`, for a command that sends no warnings. It does not end or inherit their records either. */
 export function beginQuietChange(account: Account, request: StatedLimit, now: EpochMs): StateBeforeChange {
-  const { marks } = account;
+  const { warned } = account;
   const before = beginChange(account, request, now);
-  account.marks = marks;
+  account.warned = warned;
   return before;
 }
 

@@ -190,6 +190,7 @@ function withdrawCredits(account: Account, moving: Account, to: Place, at: Epoch
   updateTransferLog(account, { outgoing }, now);
   moving.transfers = account.transfers;
   account.credits = undefined;
+  account.purchase = undefined;
 }
 
 export function confirmMove(

@@ -126,7 +126,9 @@ export function expireOverdue(account: Account, now: EpochMs): void {
  * might pay for it, and `warn_remaining` would take it for quota that is left.
  */
 export function replayExpiries(account: Account, now: EpochMs): void {
-  if ((account.topUp ?? account.endedTopUp ?? account.credits ?? account.marks) === undefined) {
+  if (
+    (account.topUp ?? account.endedTopUp ?? account.credits ?? account.policy.warnRemaining) === undefined
+  ) {
     return;
   }
 

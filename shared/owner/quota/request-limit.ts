@@ -20,7 +20,7 @@ import { keepWindow } from "./first-request-window.ts";
 import { getBaseQuota } from "./period-quota.ts";
 import { activateWindow, changeLimit } from "./plan-window.ts";
 import { expireTemporaryLimits, getRequestLimit, keepRefill } from "./quota.ts";
-import { renewMarks } from "./remaining-warning.ts";
+import { renewWarnings } from "./warning-records.ts";
 
 const HOUR: DurationMs = durationMs(3_600_000);
 /** Twice the longest ban. An escalating ban with many steps would otherwise keep a row for most of a year. */
@@ -38,7 +38,7 @@ export function applyRequestLimit(account: Account, request: StatedLimit, now: E
   expireTemporaryLimits(account, now);
   const isNoted = noteAnchor(account, request.rule, now);
   if (request.keepsLimit === true) {
-    renewMarks(account, now);
+    renewWarnings(account, now);
     return isAdopted || isNoted;
   }
   const previous = getBaseQuota(account);
@@ -54,7 +54,7 @@ export function applyRequestLimit(account: Account, request: StatedLimit, now: E
   if (changes !== undefined) {
     keepRefill(account, previous, now);
   }
-  renewMarks(account, now);
+  renewWarnings(account, now);
   return isAdopted || isNoted || changes !== undefined;
 }
 

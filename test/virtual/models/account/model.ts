@@ -21,7 +21,7 @@ import {
 import {
   type Change,
   createRemainingWarnings,
-  openWarningsBefore,
+  endWarningPeriods,
   predictRemainingWarnings,
   type RemainingWarnings,
 } from "./remaining-warnings.ts";
@@ -128,8 +128,6 @@ export interface Account {
   refundsUntil: number;
   /** Until this time, a warning from another window may prevent one. */
   warnedElsewhereUntil: number;
-  /** The ends of the windows that the customer has left. Each may rearm `warn_remaining`. */
-  leftEnds: number[];
   remainingWarnings: RemainingWarnings;
   /** Under a sliding window, the time at which each unit of the counter expires. */
   expiries: number[];
@@ -167,12 +165,6 @@ export interface Account {
 /** Returns the anchor of a calendar window, or the end of any window that is aligned by the key. */
 export type GetOrigin = (version: Version) => number | undefined;
 
-/** The figures of `warn_remaining`. */
-interface Left {
-  readonly left: number;
-  readonly quota: number;
-}
-
 type Expectation = Record<string, unknown>;
 type StepOf<Kind> = Step & { readonly kind: Kind };
 
@@ -203,7 +195,6 @@ export const createAccount = (version: Version, now: number): Account => ({
   leftOverage: [],
   refundsUntil: Number.POSITIVE_INFINITY,
   warnedElsewhereUntil: 0,
-  leftEnds: [],
   remainingWarnings: createRemainingWarnings(),
   expiries: [],
   debt: 0,
@@ -235,7 +226,7 @@ export class Model {
   readonly #account: Account;
   readonly #getOrigin: GetOrigin;
   /** What was left for `warn_remaining` before the step, under its plan. */
-  #before: Left | undefined;
+  #before: number | undefined;
 
   constructor(account: Account, getOrigin: GetOrigin) {
     this.#account = account;
@@ -286,7 +277,7 @@ export class Model {
   }
 
   /** Returns the quota and the credits that are left or reserved, unless that is unspecified. */
-  #measureLeft(): Left | undefined {
+  #measureLeft(): number | undefined {
     const { planLimit, override, debt, version } = this.#account;
     const isPlain = this.#isSure && debt === 0 && this.#open.every(({ period }) => period === this.#period);
     if (!isPlain || (planLimit ?? override) === undefined || override?.limit === 0) {
@@ -294,48 +285,54 @@ export class Model {
     }
     const { used, limit } = this.#measure();
     const quota = isSliding(version) ? this.#getQuota() : limit;
-    const left = Math.max(0, quota - used);
-    const { count, own } = this.#period;
-    return { left, quota: left === 0 && this.#getLimit() === 0 ? count - own : quota };
+    return Math.max(0, quota - used);
+  }
+
+  #getWarningEffect(step: Step): Change["effect"] {
+    switch (step.kind) {
+      case "buy":
+        return step.amount > 0 ? "credits" : "none";
+      case "topUp":
+        return this.#buysCredits(step) ? "credits" : this.#getLimit() > 0 ? "top-up" : "none";
+      case "reset":
+        return "rearms";
+      case "override":
+      case "removeOverride":
+        return "override";
+      default:
+        return step.kind === "peek" ? "looks" : "none";
+    }
   }
 
   #warnRemaining(step: Step, { success, served, duplicate }: Expectation): Expectation {
-    const { remainingWarnings, now, version, planLimit: limit } = this.#account;
-    const effects: Partial<Record<Step["kind"], Change["effect"]>> = {
-      buy: step.kind === "buy" && step.amount < 0 ? "lowers" : "rearms",
-      topUp: "rearms",
-      reset: "rearms",
-      override: "if-raised",
-      removeOverride: "if-raised",
-    };
+    const { remainingWarnings, now, version, planLimit, override, window } = this.#account;
     if (step.kind === "forget") {
       return {};
     }
-    const hasUnknownPeriods = this.#period.isCut || isSliding(version);
-    if (hasUnknownPeriods) {
-      openWarningsBefore(
-        remainingWarnings,
-        isSliding(version) ? now - LENGTHS_MS[version.shape.window] : now,
-      );
-    }
 
-    const statesPlan = step.kind !== "peek" && step.kind !== "refund" && !duplicate;
-    const expected = predictRemainingWarnings(remainingWarnings, {
+    // After an edit, it is open where a period ends. Under a sliding window, it ends one window after a warning.
+    const { isCut, topUp } = this.#period;
+    const lengthMs = LENGTHS_MS[version.shape.window];
+    const end = isSliding(version) ? now + lengthMs : isCut ? now : this.#period.end;
+    const ends = listWindows(version.shape).map((one) => this.#getWindow(version, now, one).end);
+    const lastEnd = isSliding(version) ? end + MINUTE : Math.max(this.#period.end, ...ends);
+    const limit = (planLimit ?? override) === undefined ? undefined : this.#getLimit();
+
+    const isRejected =
+      step.kind !== "peek" && "cost" in step && step.kind !== "refund" && (success === false || served === 0);
+    return predictRemainingWarnings(remainingWarnings, {
       now,
-      limit,
-      stated: statesPlan ? this.#readLimit(step as Terms) : undefined,
-      before: this.#before?.left,
-      after: this.#measureLeft()?.left,
-      quota: this.#before?.quota,
-      effect: (!duplicate && effects[step.kind]) || "none",
-      reachesOwner: step.kind === "peek" || (success !== false && served !== 0),
+      plan: limit === undefined ? undefined : { limit, window, end },
+      lastEnd,
+      before: this.#before,
+      after: this.#measureLeft(),
+      effect: duplicate ? "looks" : this.#getWarningEffect(step),
+      amount: "amount" in step ? step.amount : step.kind === "burst" ? 1 : "cost" in step ? step.cost : 0,
+      isRejected,
       isBurst: step.kind === "burst",
-      hasPlanWindows: this.#hasPlanWindows,
+      hasPurchases: this.#hasCredits || topUp > 0,
+      highestLimit: planLimit === undefined ? undefined : Math.max(planLimit, limit ?? 0),
     });
-    if (hasUnknownPeriods) {
-      remainingWarnings.highest = Math.min(remainingWarnings.highest, limit ?? 0);
-    }
-    return expected;
   }
 
   /** The plan's free quota pays the overage of a running period that its window contains. */
@@ -551,7 +548,7 @@ export class Model {
     assume(!this.#hasCredits || this.#open.every((open) => open.period === period && open.at >= start));
 
     this.#leaveWindow();
-    this.#blurWarnings(start, end);
+    this.#blurWarnings(end);
     this.#deposit(repeat(period.topUp - period.spentTopUp, period.end));
     const clearedOverage = period.clearedOverage + period.overage;
     if (period.paid.length > 0 && (period.paidAt as number) < start) {
@@ -581,16 +578,12 @@ export class Model {
   }
 
   /** Warnings are sent once in a period, and it is open how far that reaches into another window. */
-  #blurWarnings(start: number, end: number): void {
+  #blurWarnings(end: number): void {
     const account = this.#account;
     const isUnused = account.log.length === 0 && account.usage.length === 0 && !this.#hasCredits;
     if (!isUnused) {
       this.#forgetWarnings();
       account.warnedElsewhereUntil = Math.max(account.warnedElsewhereUntil, this.#period.end, end);
-    }
-    if (!isUnused || account.remainingWarnings.period !== "new") {
-      openWarningsBefore(account.remainingWarnings, start);
-      account.leftEnds.push(this.#period.end, end);
     }
   }
 
@@ -757,11 +750,6 @@ export class Model {
     while (this.#period.end <= now) {
       this.#startPeriod();
     }
-    if (account.leftEnds.some((end) => end <= now)) {
-      openWarningsBefore(account.remainingWarnings, now);
-      account.remainingWarnings.highest = 0;
-      account.leftEnds = account.leftEnds.filter((end) => end > now);
-    }
     const starts = listWindows(account.version.shape).map(
       (window) => this.#getWindow(account.version, now, window).start,
     );
@@ -794,13 +782,6 @@ export class Model {
     Object.assign(account, { debt: 0, planLimit: undefined, requestLimit });
     if (window.start < account.warnedElsewhereUntil) {
       this.#period.warned = undefined;
-      account.remainingWarnings = {
-        ...createRemainingWarnings(),
-        mayBeHighest: Number.POSITIVE_INFINITY,
-        period: "used",
-      };
-    } else {
-      account.remainingWarnings.period = "new";
     }
   }
 
@@ -874,11 +855,7 @@ export class Model {
     });
     account.periods.push({ ...createPeriod({ start: now, end: window.end }), editedStart: window.start });
     account.requestLimit = null;
-    account.remainingWarnings = {
-      ...createRemainingWarnings(),
-      mayBeHighest: Number.POSITIVE_INFINITY,
-      period: "idle",
-    };
+    endWarningPeriods(account.remainingWarnings, now);
     account.purchase = unspent > 0 || isSliding(deployed) ? undefined : account.purchase;
     account.reservations = this.#open;
     Object.assign(account, { version: deployed, log: [], expiries: [], debt: 0, planLimit: undefined });
@@ -1041,7 +1018,7 @@ export class Model {
       if (view !== this) {
         const { topUp, paid, overage } = this.#period;
         assume(topUp + paid.length + overage + this.#open.length === 0 && account.override === undefined);
-        this.#blurWarnings(view.#getWindow(account.version, account.now).start, view.#period.end);
+        this.#blurWarnings(view.#period.end);
       }
       account.planLimit = isSamePlan ? planLimit : undefined;
       account.requestLimit = planLimit === account.requestLimit ? planLimit : null;

@@ -44,12 +44,11 @@ export class Customer {
   #isolate: Isolate<ReturnType<typeof worker>> | undefined;
   #moves = 0;
 
-  /** @param source the folder of another release that runs at first */
-  static async run<Result>(terms: Terms, use: (customer: Customer) => Promise<Result>, source?: string) {
+  static async run<Result>(terms: Terms, use: (customer: Customer) => Promise<Result>) {
     const warnings: QuotaWarning[] = [];
     const env = { WARN_QUEUE: { send: async (warning: QuotaWarning) => void warnings.push(warning) } };
-    const options = { seed: terms.seed, start: START, rules: createRules(terms), worker, env, source };
-    const site = new Deployment(options, await getBundle(options));
+    const options = { seed: terms.seed, start: START, rules: createRules(terms), worker, env };
+    const site = new Deployment(options, await getBundle({}));
     try {
       return await use(new Customer(site, terms, warnings));
     } finally {
