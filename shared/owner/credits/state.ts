@@ -24,7 +24,7 @@ export const periodSchema = v.object({
   paid: lotsSchema,
   /** The part of `paid` that returns if grants or leases turn out to be unused. */
   returnable: count,
-  /** The sum of `paid` that `billing/payments.ts` has noted. Version 0.11.0 drops it. */
+  /** The sum of `paid` that `billing/payments.ts` has noted. Rows from before version 0.12.0 lack it. */
   noted: v.optional(count),
   /** When the newest usage was made that `paid` has paid for, and that has left the log (`quota/plan-window.ts`). */
   droppedAt: v.optional(time),

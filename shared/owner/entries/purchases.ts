@@ -114,7 +114,7 @@ const joinPeriods = (one: CreditPeriod, other: CreditPeriod): CreditPeriod => ({
 const getTopUpId = (account: Account): string =>
   hashVersion(`top-up.${account.key}.${getTopUpExpiry(account)}`);
 
-/** Splits the top-ups by the address at which they were bought. Only version 0.11.0 has copied any to another. */
+/** Splits the top-ups by the address at which they were bought. Only older rows have copies from another. */
 function listTopUps(account: Account, now: EpochMs): StoredRecord[] {
   const amount = (account.topUp?.amount ?? 0) - readAmount(account, ADOPTED_SUM, now);
   const own: StoredRecord[] =

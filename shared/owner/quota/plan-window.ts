@@ -92,7 +92,7 @@ export function activateWindow(
   const { calendar, windows } = policy;
   const unit = forcedUnit ?? windows?.[override && !override.byCode ? 1 : 0] ?? calendar?.unit;
   const previous = account.policy;
-  // Version 0.11.0 drops `windows` from a row, and may leave its credits in another window than its policy.
+  // An older row can lack `windows`, and have its credits in another window than its policy.
   const { slots, credits } = account;
   const hasOtherPeriod = credits !== undefined && getCreditPeriodEnd(credits) !== getPeriodEnd(previous, now);
   const isSwitch = unit !== previous.calendar?.unit || hasOtherPeriod;
