@@ -5,13 +5,14 @@
 import type { Env } from "../../platform/env.ts";
 import { sleep, withTimeout } from "../../platform/timer.ts";
 import { BLOCK_TTL } from "../../shared/isolate/bans/blocks.ts";
+import type { LocalLimits } from "../../shared/isolate/clients/local-limits.ts";
 import type { CommandResult } from "../../shared/protocol/commands.ts";
 import type { KeyHash } from "../../shared/protocol/policy.ts";
 import { getMaxReplacementLimit } from "../../shared/rules/bounds/capacity.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { isUnlimited } from "../../shared/unlimited.ts";
 import { READ_STATE, sendCommand } from "./owners/command.ts";
-import { parseKeyHash } from "./owners/named-key.ts";
+import { type NamedKey, parseKeyHash } from "./owners/named-key.ts";
 import type { WaitUntilContext } from "./owners/wait-until.ts";
 
 /** Beyond this number, the oldest is dropped, and its owner is asked again. */
@@ -28,6 +29,8 @@ export interface PreflightClient {
   blockedUntil?: number | null;
   /** True if the owner has seen a request or a command for the client. */
   isKnown?: boolean;
+  /** The temporary change of the rule under which the owner was asked. */
+  changeId?: number | undefined;
   validUntil: number;
   /** Until then, parallel preflights wait for the call that is in flight. */
   pendingUntil: number;
@@ -55,7 +58,11 @@ export class PreflightClients {
   }
 
   /** Asks the owner, unless its last reply is still valid. If the owner fails, that reply stays. */
-  async refresh(rule: Rule, hash: KeyHash, ctx: WaitUntilContext): Promise<void> {
+  async refresh(
+    { rule, latestChange: change }: LocalLimits,
+    hash: KeyHash,
+    ctx: WaitUntilContext,
+  ): Promise<void> {
     const clients = this.#clients;
     const client = clients.get(hash) ?? { validUntil: 0, pendingUntil: 0 };
     clients.set(hash, client);
@@ -67,14 +74,18 @@ export class PreflightClients {
     for (const until = client.pendingUntil; client.pendingUntil === until && until > Date.now();) {
       await sleep(POLL_MS);
     }
-    if (client.validUntil > Date.now()) {
+    if (client.validUntil > Date.now() && client.changeId === change?.id) {
       return;
     }
 
     const waitMs = rule.deadline === "auto" ? REPLY_WAIT_MS : rule.deadline;
     client.validUntil = Date.now() + BLOCK_TTL;
+    client.changeId = change?.id;
     client.pendingUntil = Date.now() + waitMs;
-    const asked = sendCommand(this.#env, rule, parseKeyHash(hash), READ_STATE, ctx).then(
+
+    // A preflight's plan is not that of the client's requests, so the account keeps its own.
+    const key: NamedKey = { ...parseKeyHash(hash), change, limit: rule.plan ? "stored" : "unknown" };
+    const asked = sendCommand(this.#env, rule, key, READ_STATE, ctx).then(
       (account) => Object.assign(client, describeClient(rule, account)),
       () => undefined,
     );

@@ -9,6 +9,7 @@
 
 import { ALGORITHMS } from "../../shared/algorithms/table.ts";
 import type { ClientStore } from "../../shared/isolate/clients/clients.ts";
+import type { LocalLimits } from "../../shared/isolate/clients/local-limits.ts";
 import type { Decision } from "../../shared/isolate/decision.ts";
 import { isClientExhausted } from "../../shared/isolate/view.ts";
 import type { KeyHasher } from "../../shared/keys/key.ts";
@@ -65,7 +66,11 @@ export async function countPreflight(
   );
   const enforced = all.filter(({ rule }) => set.enforced.includes(rule));
   const refresh = (some: readonly RuleClient[]): Promise<unknown> =>
-    Promise.all(some.map(({ rule, hash }) => preflightClients.refresh(rule, hash, ctx)));
+    Promise.all(
+      some.map(({ index, hash }) =>
+        preflightClients.refresh(clients.localLimits[index] as LocalLimits, hash, ctx),
+      ),
+    );
   const isBlocked = ({ hash }: RuleClient): boolean =>
     (preflightClients.get(hash)?.blockedUntil ?? 0) > Date.now();
   const seemsBlocked = (client: RuleClient): boolean =>

@@ -21,6 +21,7 @@ import {
   SECOND,
 } from "../support/deployment.ts";
 import { getStatuses } from "../support/requests.ts";
+import { callApi, deployRule } from "../support/single-rule.ts";
 
 const createRules = (rule: object, others: object = {}) =>
   ({ api: { match: { path: "/*" }, limit: 3, window: "day", ...rule }, ...others }) as Rules;
@@ -108,6 +109,15 @@ it("a purchase in the preflight's isolate takes effect at once", async () => {
   await postFromBrowser([first], 8);
   await first.limiter.topUp("api", CLIENT_IP, 5);
   expect(await postFromBrowser([first], 8)).toBe(5);
+});
+
+it("a temporary change adds to a browser's top-up, although it has used up both counters", async () => {
+  const { site, isolate } = await deployRule({ limit: 3, window: "day" });
+  await isolate.limiter.topUp("api", CLIENT_IP, 1);
+  await postFromBrowser([isolate], 10);
+  await callApi(isolate, "rules/api", { limit: 10, seconds: 600, confirm: true });
+  await site.advance(2 * SECOND);
+  expect(await postFromBrowser([isolate], 12)).toBe(7);
 });
 
 it("a reset clears the preflights of a key with a header that browsers send", async () => {
