@@ -453,7 +453,7 @@ const RULES: Descriptions = {
   changeRule: {
     summary: "Change a rule temporarily",
     description:
-      "Changes a rule's limit, ban duration or mode for `seconds`, without a deployment. The change applies to all clients, and they keep their counters. It replaces any earlier temporary change of the rule.",
+      "Changes a rule's limit, ban duration or mode for `seconds`, without a deployment. The change applies to all clients, and they keep their counters. It replaces any earlier temporary change of the rule. A limit above 0 does not apply to plans with another window, unless `plan` names one.",
     body: {
       schema: "RuleChangeRequest",
       examples: { change: { limit: 10, seconds: 3_600, who: "Anna" }, end: { seconds: 0, who: "Anna" } },

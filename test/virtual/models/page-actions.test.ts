@@ -43,10 +43,12 @@ const NAMED_KINDS = {
 
 type Window = "month" | "week" | "day";
 
-const buildRules = (window: Window) =>
+const FREE = { limit: 3, window: "day" } as const;
+
+const buildRules = (window: Window, mailWindow: "month" | "forever") =>
   ({
-    api: { match: false, limit: 40, limits: { pro: 80 }, window, exact: true },
-    mail: { match: false, limit: 40, window: "month", exact: true },
+    api: { match: false, limit: 40, limits: { pro: 80, free: FREE }, window, exact: true },
+    mail: { match: false, limit: 40, window: mailWindow, exact: true },
     site: { match: { path: "/" }, limit: 40, window: "month" },
   }) as const;
 
@@ -54,9 +56,12 @@ it.each(listSeeds(cases(20)))("each action changes only what it names, with seed
   const random = seededRandom(seed);
   const pick = <Item>(...items: readonly Item[]): Item => items[Math.floor(random() * items.length)] as Item;
 
+  const mailWindow = seed % 2 === 0 ? "month" : "forever";
+  let apiWindow: Window = "month";
+
   const site = await deploy({
     seed,
-    rules: buildRules("month") as never,
+    rules: buildRules(apiWindow, mailWindow) as never,
     env: { ADMIN_TOKEN },
     worker({ createLimiter, load, rules }) {
       const limiter = createLimiter({ rules, plugins: [load("dashboard").dashboard] });
@@ -196,14 +201,18 @@ it.each(listSeeds(cases(20)))("each action changes only what it names, with seed
 
     for (const { name, plan, limit: listed } of page.state.rules.values()) {
       expect(await code("limit", name, `visitor ${random()}`, { plan })).toMatchObject({ limit: listed });
-      if (plan !== undefined && limit > 40) {
+      if (plan === "free" && apiWindow !== FREE.window) {
+        expect(listed).toBe(FREE.limit);
+      }
+      if (plan === "pro" && limit > 40) {
         expect(listed).toBeGreaterThanOrEqual(80);
       }
     }
   }
 
   async function editWindow(window: Window): Promise<void> {
-    await site.redeployWorkers({ rules: buildRules(window) as never });
+    await site.redeployWorkers({ rules: buildRules(window, mailWindow) as never });
+    apiWindow = window;
     site.evictIsolates();
     [isolate, page] = [site.startIsolate("LHR"), new StatusPage(site)];
     await page.connect();

@@ -6,7 +6,12 @@ import type { AttributedRuleChange } from "../../../../shared/protocol/manual-ch
 import { LIMIT_MAX } from "../../../../shared/rules/bounds/limit-max.ts";
 import { formatDuration } from "../../../../shared/time.ts";
 import type { LiveRule } from "../../../api/logic/dashboard-stream.ts";
-import { getPlanLimit } from "../../../api/logic/plan-limits.ts";
+import {
+  getCurrentLimit,
+  getPlanLimit,
+  hasOtherWindow,
+  hasOwnChange,
+} from "../../../api/logic/plan-limits.ts";
 import { changeRule, type UnconfirmedRuleChange } from "../admin.ts";
 import { formatCount, pluralize } from "../format.ts";
 import { formatAuthor, formatList, formatQuota, formatTimeOfDay } from "../phrases.ts";
@@ -162,7 +167,7 @@ export function RuleDialog({
         </fieldset>
         <div role="status">
           {fields.kind === "limit" && fields.limit !== "" && (
-            <LoweredPlans target={target} limit={Number(fields.limit)} />
+            <PlanEffects target={target} limit={Number(fields.limit)} />
           )}
           {fields.kind !== "limit" && !warning && <ChangedPlans target={target} />}
           {warning && <ChangeWarning warning={warning} />}
@@ -217,8 +222,8 @@ function ChangedPlans({ target }: { readonly target: RuleOrPlan }): VNode | null
   );
 }
 
-/** Lists the plans whose current limit falls if the whole rule gets this limit. */
-function LoweredPlans({
+/** Says what happens to each plan if the whole rule gets this limit. */
+function PlanEffects({
   target,
   limit,
 }: {
@@ -226,27 +231,51 @@ function LoweredPlans({
   readonly limit: number;
 }): VNode | null {
   const { store, model } = useDashboard();
-  const { deployed, rules } = store.state;
-  const variants = deployed.filter(({ name }) => name === target.rule);
-  const base = variants.find(({ plan }) => plan === undefined);
-  const isRaise = limit > (model.rules.get(target.rule)?.limit ?? 0);
-  if (target.plan !== undefined || base === undefined || isRaise) {
+  const variants = store.state.deployed
+    .filter(({ name }) => name === target.rule)
+    .map((rule) => ({
+      rule,
+      previous: model.ruleChanges.find(({ ruleVersion }) => ruleVersion === getRuleKey(rule)),
+    }));
+  const base = variants.find(({ rule }) => rule.plan === undefined);
+  if (target.plan !== undefined || base === undefined) {
     return null;
   }
 
-  const lowered = variants.flatMap((variant) => {
-    const before = rules.get(getRuleKey(variant))?.limit ?? variant.limit;
-    const after = getPlanLimit(limit, base.limit, variant.limit);
-    return variant.plan !== undefined && after < before
-      ? `${formatKey(variant.plan)} from ${formatCount(before)} to ${formatCount(after)}`
-      : [];
-  });
-  return lowered.length === 0 ? null : (
-    <p id="lowered-plans" class="callout warning">
-      This also lowers the {lowered.length === 1 ? "plan" : "plans"} {formatList(lowered)}.
-    </p>
+  const [lowered, raised, kept]: [string[], string[], string[]] = [[], [], []];
+  for (const plan of variants.filter((variant) => variant !== base)) {
+    const name = formatKey(plan.rule.plan ?? "");
+    const [before, after] = [getCurrentLimit(plan), getPlanLimit(limit, plan, base)];
+    if (after !== before) {
+      (after < before ? lowered : raised).push(
+        `${name} from ${formatCount(before)} to ${formatCount(after)}`,
+      );
+    } else if (hasOtherWindow(plan, base) || hasOwnChange(plan, base)) {
+      kept.push(`${name} at ${formatQuota({ ...plan.rule, limit: before })}`);
+    }
+  }
+
+  return (
+    <>
+      <PlanNote id="lowered-plans" verb="also lowers" plans={lowered} />
+      <PlanNote id="raised-plans" verb="also raises" plans={raised} />
+      <PlanNote id="kept-plans" verb="leaves" plans={kept} />
+    </>
   );
 }
+
+interface PlanNoteProps {
+  readonly id: string;
+  readonly verb: string;
+  readonly plans: readonly string[];
+}
+
+const PlanNote = ({ id, verb, plans }: PlanNoteProps): VNode | null =>
+  plans.length === 0 ? null : (
+    <p id={id} class="callout warning">
+      This {verb} the {plans.length === 1 ? "plan" : "plans"} {formatList(plans)}.
+    </p>
+  );
 
 interface ChangeInputsProps {
   readonly fields: Fields;
