@@ -97,7 +97,7 @@ describeInBrowser("an action", () => {
     await page.getByRole("button", { name: "Remove the override" }).dblclick();
     await waitForText(
       page.getByRole("dialog"),
-      /^Remove the override of wayne under api\?Limit of 500 permanently/,
+      /^Remove the override of wayne under api\?Limit of 500 per month permanently/,
     );
     expect(await inspect("api", "wayne")).toMatchObject({ override: { limit: 500 } });
     await page.getByRole("button", { name: "Confirm removal" }).click();

@@ -246,7 +246,10 @@ function defineAttackTests(display: keyof typeof BOTS): void {
   it("shows what was changed, by whom and until when, and whether a limit is too strict", async () => {
     await search(page, "acme-prod", /^acme-prod: allowed, \d+ of 40,000 this hour\.$/);
     await page.locator("#timeline").getByText("Limit set to 40,000 for 1 h under api by Anna").waitFor();
-    await waitForText(page.locator("#override p"), /^Limit of 40,000 until \d\d:\d\d, set by Anna\.$/);
+    await waitForText(
+      page.locator("#override p"),
+      /^Limit of 40,000 per hour until \d\d:\d\d, set by Anna\.$/,
+    );
     await screenshot(page, `attack-${display}`, false);
 
     await goTo(page, "Overview");

@@ -135,7 +135,7 @@ describeInBrowser("an on-call engineer", CONCURRENT, () => {
       headers: { Authorization: `Bearer ${LOCAL_TOKEN}` },
       body: JSON.stringify({ rule: "site", key: "192.0.2.1", seconds: 3_600 }),
     });
-    await waitForText(page.locator("#headline"), /^1 client limited, 1 more banned/);
+    await waitForText(page.locator("#headline"), /^1 client limited, at least 1 more banned/);
     expect(await getLimitedRows(page).count()).toBe(2);
 
     await goTo(page, "Bans and overrides");

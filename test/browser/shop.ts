@@ -40,7 +40,7 @@ export interface Shop {
   signIn(fragment?: string, token?: string, appearance?: Appearance): Promise<MonitoredPage>;
 }
 
-/** Runs the Worker during the tests of the current file or group. */
+/** Runs the Worker during the tests of the current file or group. The variable `RULES` adds further rules. */
 export function useShop(variables: object = {}): Shop {
   let worker: DeployedWorker;
   beforeAll(async () => {

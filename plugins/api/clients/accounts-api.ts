@@ -4,6 +4,7 @@
  */
 
 import type { ClientStatus } from "../../../shared/client-status.ts";
+import { appliesToKey } from "../../../shared/entries/earlier-groups.ts";
 import { IP_PREFIX } from "../../../shared/request/address.ts";
 import { WHOLE_SITE } from "../../../shared/rules/lists/site-bans.ts";
 import { commandSite, parseAddress } from "../../../worker/operations/bans/site-commands.ts";
@@ -117,6 +118,19 @@ export class AccountsApi {
   /** Returns each counter that the key may stand for, including those of plans. */
   listCounters(client: ClientCall): readonly Counter[] {
     return listTargets(this.#scope, this.#validate(client)).flat();
+  }
+
+  /** Returns the client's hashes from before an edit of its rule or a new secret. Its entries keep them until it returns. */
+  findEarlierHashes(client: ClientCall): { readonly earlierHashes?: readonly string[] } {
+    const counters =
+      client.rule === WHOLE_SITE ? [] : this.listCounters(client).filter(({ byHash }) => !byHash);
+    const hashes = counters.flatMap(({ handle: { limiter, index }, resolved: { key } }) =>
+      limiter.groups
+        .listAll(index)
+        .filter((group) => group.role !== "foreign" && appliesToKey(group, key))
+        .map(({ hasher }) => hasher.hash(key)),
+    );
+    return hashes.length > 0 ? { earlierHashes: [...new Set(hashes)] } : {};
   }
 
   /** The hash of the counter that the key itself names. */

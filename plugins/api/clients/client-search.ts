@@ -136,7 +136,8 @@ export class ClientSearch {
       : this.#accounts.command("inspect", { rule, key }));
     const { hash, warning } = outcome;
     const statuses = await this.#accounts.listStatuses(outcome, true);
-    return { hash, accounts: listAccounts(outcome), statuses, ...(warning && { warning }) };
+    const earlier = this.#accounts.findEarlierHashes({ rule, key });
+    return { hash, ...earlier, accounts: listAccounts(outcome), statuses, ...(warning && { warning }) };
   }
 
   /**

@@ -156,6 +156,8 @@ export interface LiveClient {
   readonly key: string;
   /** The key's hash. */
   readonly hash: string;
+  /** The client's hashes from before an edit of the rule or a new secret. */
+  readonly earlierHashes?: readonly string[];
   readonly accounts: readonly (CommandResult & { readonly plan?: string })[];
   /** One for each account. */
   readonly statuses: readonly ClientStatus[];
@@ -211,6 +213,8 @@ export interface FoundClient {
   /** The rule's name. */
   readonly rule: string;
   readonly hash: string;
+  /** The client's hashes from before an edit of the rule or a new secret. */
+  readonly earlierHashes?: readonly string[];
   /** One account for each plan. Empty while the owners are unreachable. */
   readonly accounts: readonly (CommandResult & { readonly plan?: string })[];
   /** One for each account. */

@@ -280,6 +280,7 @@ class LiveStream {
         at: Date.now(),
         ...identity,
         hash: outcome.hash,
+        ...api.accounts.findEarlierHashes(selected),
         accounts: listAccounts(outcome),
         statuses: await api.accounts.listStatuses(outcome, true, hints),
         story,

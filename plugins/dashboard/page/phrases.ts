@@ -28,17 +28,20 @@ export function formatCurrentWindow(window: Window): string {
   return unit === undefined ? `in the last ${formatDuration(durationMs(window.windowMs))}` : `this ${unit}`;
 }
 
-/** `20 per minute`, `100 per 10m`, `3 at once`. */
-export function formatQuota(rule: Window & Pick<LiveRule, "limit" | "algorithm">): string {
-  const { limit, windowMs, algorithm } = rule;
-  if (isConcurrencyLimit(algorithm)) {
-    return `${formatCount(limit)} at once`;
+/** `per minute`, `per 10m`, `at once`. */
+export function formatPer(rule: Window & Pick<LiveRule, "algorithm">): string {
+  if (isConcurrencyLimit(rule.algorithm)) {
+    return "at once";
   }
   if (rule.calendar?.unit === "forever") {
-    return `${formatCount(limit)} in total`;
+    return "in total";
   }
-  return `${formatCount(limit)} per ${getWindowUnit(rule) ?? formatDuration(durationMs(windowMs))}`;
+  return `per ${getWindowUnit(rule) ?? formatDuration(durationMs(rule.windowMs))}`;
 }
+
+/** `20 per minute`. */
+export const formatQuota = (rule: Window & Pick<LiveRule, "limit" | "algorithm">): string =>
+  `${formatCount(rule.limit)} ${formatPer(rule)}`;
 
 export const formatTimes = (number: number): string =>
   number === 1 ? "once" : `${formatCount(number)} times`;

@@ -3,9 +3,11 @@
 import { FOREVER } from "../../../../shared/forever.ts";
 import type { CommonAttributes } from "../../../../shared/protocol/bulk-change.ts";
 import { type BlockEntry, type ListName, PAGE_SIZE_MAX } from "../../../../shared/protocol/list-entries.ts";
+import type { ManualChangeView } from "../../../../shared/protocol/manual-change.ts";
 import { WHOLE_SITE } from "../../../../shared/rules/lists/site-bans.ts";
 import { reviveUnlimited } from "../../../../shared/unlimited.ts";
-import type { ActiveManualChange } from "../../logic/global-view.ts";
+import { type ActiveManualChange, getChangeEnd } from "../../logic/global-view.ts";
+import type { ClientGroup } from "../../logic/limited-summary.ts";
 import { listDenialPeriods } from "../clients/denial-history.ts";
 import type { SelectedClient } from "../clients/selected-client.ts";
 import type { State } from "../stream/state.ts";
@@ -17,7 +19,7 @@ const PAGES_MAX = 10;
 /** A hub reads ahead for each page, and a client can have an entry for each of its plans. */
 const ROWS_PER_ENTRY = 2;
 
-/** Clocks differ, and banning a group takes several calls. So its bans may end this much later than its change. */
+/** Clocks differ, and banning a group takes several calls. So the times of its bans and of its change may differ this much. */
 const GROUP_SLACK_MS = 60_000;
 
 export interface BanRow {
@@ -71,11 +73,16 @@ export const createListSource = (
   getVersion: () => getListVersion(state),
 });
 
-async function fetchList(get: GetRoute, name: ListName, rule: string | undefined): Promise<LoadedList> {
+async function fetchList(
+  get: GetRoute,
+  name: ListName,
+  rule: string | undefined,
+  pagesMax = PAGES_MAX,
+): Promise<LoadedList> {
   // A client has an entry for each plan with its own counter, and an action applies to all of them.
   const rows = new Map<string, BanRow>();
   let cursor: string | null = "";
-  for (let page = 0; page < PAGES_MAX && cursor !== null; page += 1) {
+  for (let page = 0; page < pagesMax && cursor !== null; page += 1) {
     const query = new URLSearchParams({
       limit: String(PAGE_SIZE_MAX),
       ...(rule && { rule }),
@@ -118,6 +125,44 @@ const fromChange = ({ rule, key, hash, until, by, who, at, limit }: ActiveManual
   author: { by, who },
 });
 
+const listGroupBans = ({ everywhere }: State): readonly ManualChangeView[] =>
+  everywhere.listChanges().filter(({ what, clients }) => what === "block" && clients !== undefined);
+
+/** True if one of the bans of groups has set this entry. */
+const isGroupBan = ({ rule, until, at = 0 }: BanRow, groupBans: readonly ManualChangeView[]): boolean =>
+  groupBans.some(
+    (ban) =>
+      ban.rule === rule &&
+      Math.abs(until - getChangeEnd(ban)) <= GROUP_SLACK_MS &&
+      Math.abs(at - ban.at) <= GROUP_SLACK_MS,
+  );
+
+/**
+ * Returns the hashes to which every action on a group applies. It leaves out the clients that have their own row, under Clients
+ * or under Bans. Only the API's list has all bans, such as those from code and from imports.
+ */
+export async function loadGroupMembers(
+  state: State,
+  get: GetRoute,
+  { rule, common }: Pick<ClientGroup, "rule" | "common">,
+  now: number,
+): Promise<readonly string[]> {
+  const { everywhere } = state;
+  const individuals = new Set(everywhere.getTotals(now).listed.map(({ hash }) => hash));
+  const members = everywhere.listGroupHashes(rule, common, individuals, now);
+  const { rows } = await fetchList(get, "blocks", rule, Number.POSITIVE_INFINITY);
+
+  const groupBans = listGroupBans(state);
+  const ownBans = rows.filter((row) => row.until > now && !isGroupBan(row, groupBans));
+  // The list may lack a ban from a moment ago.
+  const singleBans = everywhere
+    .listActiveChanges(now)
+    .filter(({ what, common }) => what === "block" && !common);
+
+  const leftOut = new Set([...ownBans, ...singleBans.map(fromChange)].map(({ id }) => id));
+  return members.filter((hash) => !leftOut.has(`${rule} ${hash}`));
+}
+
 /**
  * Returns the rows of a table, newest first. Clients that were banned as a group share one row.
  * @param listed the API's list; `undefined` if it is unavailable, in which case the stream's recent changes are used
@@ -134,17 +179,20 @@ export function buildBanRows(
     (listed ?? singles.map(fromChange)).filter(({ until }) => until > now).map((row) => [row.id, row]),
   );
   const except = new Set(singles.map(({ hash }) => hash));
+  const groupBans = listGroupBans(state);
   const groups = changes.flatMap((change): readonly BanRow[] => {
     const { rule, common } = change;
     if (common === undefined) {
       return [];
     }
-    // A client that has kept a longer ban has its own row. Otherwise removing the group's ban would lift that one too.
-    const hasLongerBan = (hash: string): boolean =>
-      (rows.get(`${rule} ${hash}`)?.until ?? 0) > change.until + GROUP_SLACK_MS;
+    // A client with a ban of its own keeps its row. Otherwise removing the group's ban would lift that one too.
+    const hasOwnBan = (hash: string): boolean => {
+      const row = rows.get(`${rule} ${hash}`);
+      return row !== undefined && !isGroupBan(row, groupBans);
+    };
     const similar = state.everywhere
       .listGroupHashes(rule, common, except, now)
-      .filter((hash) => !hasLongerBan(hash));
+      .filter((hash) => !hasOwnBan(hash));
     const reasons = new Set(similar.flatMap((hash) => rows.get(`${rule} ${hash}`)?.reason ?? []));
     const reason = [...reasons].join("; ") || undefined;
     const hashes = listed === undefined ? similar : similar.filter((hash) => rows.delete(`${rule} ${hash}`));

@@ -310,7 +310,9 @@ export function createQuotaLookup(
   state: State,
   now: number,
 ): (client: Pick<ClientDenialPeriod, "version" | "rule" | "hash" | "limit">) => LiveRule | undefined {
-  const byName = new Map(Array.from(state.rules.values(), (rule) => [rule.name, rule]));
+  const byName = new Map(
+    Array.from(state.rules.values()).flatMap((rule) => (rule.plan === undefined ? [[rule.name, rule]] : [])),
+  );
   const overrides = new Map(
     state.everywhere
       .listActiveChanges(now)

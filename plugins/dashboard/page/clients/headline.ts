@@ -21,7 +21,8 @@ export interface Headline {
  * `search`.
  * @param ruleFilter the selected rule
  * @param isPast true if the dashboard shows an earlier time
- * @param banned the number of banned clients in the table that have had no request rejected lately
+ * @param banned the number of banned clients in the table that have had no request rejected lately. The table has
+ *   only some of them.
  */
 export function buildHeadline(
   { clients, isEstimate, isAtLeast, deniedPerSecond = 0, rules }: Omit<LimitedOverview, "lines" | "more">,
@@ -35,7 +36,7 @@ export function buildHeadline(
   const rateText = `${formatRate(deniedPerSecond)} rejected/s`;
   if (clients === 0) {
     if (banned > 0) {
-      return { text: `${pluralize(banned, "client")} banned · ${rateText}`, rule: undefined };
+      return { text: `At least ${pluralize(banned, "client")} banned · ${rateText}`, rule: undefined };
     }
     // Denials are reported a little earlier than the clients they belong to.
     if (deniedPerSecond > 0) {
@@ -58,7 +59,7 @@ export function buildHeadline(
   const number = isEstimate ? `About ${formatCount(roundToTwoDigits(clients))}` : formatCount(clients);
   const countText = `${isAtLeast ? "At least " : ""}${isAtLeast ? number.toLowerCase() : number}`;
   const verb = !isPast ? "limited" : clients === 1 ? "was limited" : "were limited";
-  const text = `${countText} ${clients === 1 ? "client" : "clients"} ${verb}${banned > 0 ? `, ${formatCount(banned)} more banned` : ""} · ${rateText}`;
+  const text = `${countText} ${clients === 1 ? "client" : "clients"} ${verb}${banned > 0 ? `, at least ${formatCount(banned)} more banned` : ""} · ${rateText}`;
   const [topRule] = rules;
   const fraction = (topRule?.clients ?? 0) / clients;
   if (ruleFilter !== undefined) {

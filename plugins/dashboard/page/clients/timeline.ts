@@ -25,7 +25,8 @@ export interface TimelineLine {
 
 /** Returns one line for each of the client's denial periods and manual changes under all rules, newest first. */
 export function buildTimeline(state: State, client: SelectedClient, now: number): readonly TimelineLine[] {
-  const hashes = new Set([client.hash, ...(client.others ?? []).map(([, hash]) => hash)]);
+  const earlier = state.client?.hash === client.hash ? (state.client.earlierHashes ?? []) : [];
+  const hashes = new Set([client.hash, ...earlier, ...(client.others ?? []).map(([, hash]) => hash)]);
   const rules = new Map(state.deployed.map((rule) => [rule.name, rule]));
   const periods = listDenialPeriods(state, hashes);
   const isOwnSiteKey = (key: string): boolean =>

@@ -29,14 +29,12 @@ import {
 } from "../phrases.ts";
 import type { ViewLoader } from "../view-loader.ts";
 import { StatusPill } from "./clients.tsx";
-import { Card, type Column, Empty, Key, Pill, sortRows, Table, useSorting } from "./common.tsx";
+import { Card, type Column, Empty, Key, Pill, sortRows, Table, useShownRows, useSorting } from "./common.tsx";
 import { type Dashboard, useDashboard } from "./context.ts";
 import { DataAge, useViewLoader } from "./data-age.tsx";
 import { type Lookup, useKeyLookup } from "./key-lookup.ts";
 import { NetworkForm } from "./network-form.tsx";
 import { RemoveButton } from "./remove-button.tsx";
-
-const ROWS_MAX = 100;
 
 const TEXTS = {
   blocks: {
@@ -103,14 +101,19 @@ function useEntryLookup(text: string): Lookup {
   const { store } = useDashboard();
   return useKeyLookup(text, "", async () => {
     const found = await findClient(store.requireAccess(), text);
-    for (const { rule, key, hash, accounts } of found.filter((client) => client.hash !== text)) {
+    for (const { rule, key, hash, earlierHashes = [], accounts } of found.filter(
+      (client) => client.hash !== text,
+    )) {
       const siteKey = rule === WHOLE_SITE ? accounts[0]?.key : undefined;
       store.searchedKeys.set(
         siteKey ?? hash,
         siteKey && !key.startsWith("ip=") && siteKey !== key ? `ip=${key}` : key,
       );
+      for (const earlier of earlierHashes) {
+        store.searchedKeys.set(earlier, key);
+      }
     }
-    return found.map(({ hash }) => hash);
+    return found.flatMap(({ hash, earlierHashes = [] }) => [hash, ...earlierHashes]);
   });
 }
 
@@ -141,6 +144,8 @@ function buildColumns(
     ...(list?.rows.some(({ reason }) => reason) ? [REASON_COLUMN] : []),
     {
       name: "Author",
+      // Beside the panel, the further column of overrides leaves no space for it.
+      class: name === "overrides" ? "beside-limit" : "",
       getSortValue: ({ author }) => author && formatAuthor(author),
       render: ({ author }) => author && formatAuthor(author),
     },
@@ -192,6 +197,7 @@ function ListCard({ name }: { readonly name: ListName }): VNode {
     .filter((row) => hasText(row) || isFound(row));
 
   const columns = buildColumns(dashboard, name, list);
+  const [shown, moreButton] = useShownRows(rows.length);
   const hasFilterField = filter !== "" || (all?.length ?? 0) > 0;
 
   return (
@@ -219,16 +225,17 @@ function ListCard({ name }: { readonly name: ListName }): VNode {
           id={id}
           label={title}
           columns={columns}
-          rows={sortRows(rows, columns, sorting).slice(0, ROWS_MAX)}
+          rows={sortRows(rows, columns, sorting).slice(0, shown)}
           sorting={sorting}
           onSort={setSorting}
           getKey={(row) => row.id}
         />
       )}
-      {(rows.length > ROWS_MAX || list?.isComplete === false) && (
+      {(moreButton || list?.isComplete === false) && (
         <p class="footnote">
-          Showing {Math.min(ROWS_MAX, rows.length)} of {list?.isComplete === false && "more than "}
-          {pluralize(rows.length, noun)}. Filter the list to find the others.
+          Showing {formatCount(shown)} of {list?.isComplete === false && "more than "}
+          {pluralize(rows.length, noun)}.{" "}
+          {moreButton || "To see the others, select a rule, or run onecount export."}
         </p>
       )}
     </Card>

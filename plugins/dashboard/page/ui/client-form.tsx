@@ -4,16 +4,18 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { LIMIT_MAX } from "../../../../shared/rules/bounds/limit-max.ts";
 import { UNLIMITED } from "../../../../shared/unlimited.ts";
-import type { ActionDuration, OperatorActionKind } from "../admin.ts";
+import type { LiveRule } from "../../../api/logic/dashboard-stream.ts";
+import { type ActionDuration, isUnlimited, type OperatorActionKind } from "../admin.ts";
 import { changeClient } from "../bans/actions.ts";
 import { type ActionScope, buildActions } from "../bans/client-actions.ts";
+import { suggestOverride } from "../bans/override-suggestion.ts";
 import { toSiteClient } from "../bans/site-ban.ts";
 import { describeForecast, getForecast } from "../clients/demand.ts";
 import type { LimitedRow } from "../clients/denial-history.ts";
 import type { SelectedClient } from "../clients/selected-client.ts";
 import { formatCount } from "../format.ts";
 import { formatClientKey } from "../key-names.ts";
-import { formatList } from "../phrases.ts";
+import { formatList, formatPer } from "../phrases.ts";
 import { DURATIONS, ENTRY_DURATIONS, Select } from "./common.tsx";
 import { useDashboard, useTask } from "./context.ts";
 import { ActionForm } from "./panel.tsx";
@@ -44,8 +46,8 @@ interface ClientFormProps {
   readonly client: SelectedClient;
   /** Exists while the client is limited. */
   readonly row: LimitedRow | undefined;
-  /** The client's current limit. */
-  readonly limit: number;
+  /** The client's current limit and window, once they are known. */
+  readonly quota: LiveRule | undefined;
   /** The key of the site-wide ban that the action can set or lift. */
   readonly siteKey: string | undefined;
   /** Switches to another action, or closes the form. */
@@ -96,15 +98,21 @@ function listScopes({ kind, client, siteKey }: ClientFormProps): readonly (reado
 }
 
 export function ClientForm(props: ClientFormProps): VNode {
-  const { kind, client, row, limit: currentLimit, siteKey, setKind } = props;
-  const { store } = useDashboard();
+  const { kind, client, row, quota, siteKey, setKind } = props;
+  const { store, model } = useDashboard();
   const task = useTask(`The change of ${formatClientKey(client.key)} failed`);
+  const rule = model.rules.get(client.rule);
   const forecast = useForecast(row);
-  const suggested = forecast !== undefined && forecast.limit > currentLimit ? forecast.limit : undefined;
+  const isInRuleWindow = quota !== undefined && quota.calendar?.unit === rule?.calendar?.unit;
+  const suggested = isInRuleWindow && forecast && forecast.limit > quota.limit ? forecast.limit : undefined;
   const isRelease = kind === "unban" || kind === "reset";
 
-  const [limit, setLimit] = useState(String(suggested ?? Math.min(LIMIT_MAX, Math.max(1, 2 * currentLimit))));
-  const [hasNoLimit, setNoLimit] = useState(false);
+  // The fields follow the client's limit, which may still be loading, until the operator edits them.
+  const [typedLimit, setLimit] = useState<string | undefined>(undefined);
+  const [choseNoLimit, setNoLimit] = useState<boolean | undefined>(undefined);
+  const limit = typedLimit ?? String(suggested ?? (quota && rule && suggestOverride(quota, rule)) ?? "");
+  const hasNoLimit = choseNoLimit ?? (typedLimit === undefined && isUnlimited(quota?.limit, rule));
+
   const [seconds, setSeconds] = useState<ActionDuration>(isRelease ? 0 : 3_600);
   const [reason, reasonInput] = useReasonField();
   const [replace, replaceInput] = useReplaceField();
@@ -138,6 +146,9 @@ export function ClientForm(props: ClientFormProps): VNode {
 
   const [title, hint, submitLabel] = LABELS[kind];
   const scopes = listScopes(props);
+  const changedRules = [client, ...(scope === "rules" ? others : [])].flatMap(
+    (one) => model.rules.get(one.rule) ?? [],
+  );
   const hasDuration = !(isRelease && scope === "site");
   const hasReason = !isRelease || (seconds !== 0 && scope !== "site");
 
@@ -155,7 +166,9 @@ export function ClientForm(props: ClientFormProps): VNode {
         />
       )}
       <div class="fields">
-        {kind === "override" && <LimitField limit={limit} isDisabled={hasNoLimit} setLimit={setLimit} />}
+        {kind === "override" && (
+          <LimitField rules={changedRules} limit={limit} isDisabled={hasNoLimit} setLimit={setLimit} />
+        )}
         {hasDuration && (
           <Select
             label={isRelease ? "Afterwards" : "Duration"}
@@ -203,17 +216,27 @@ const ForecastNote = ({ text, suggested, onRaise }: ForecastNoteProps): VNode =>
   </div>
 );
 
+/** `per month`, or `per month under api and per day under mail`. */
+function describeWindows(rules: readonly LiveRule[]): string {
+  const windows = [...new Set(rules.map(formatPer))];
+  return formatList(
+    windows.length > 1 ? rules.map((rule) => `${formatPer(rule)} under ${rule.name}`) : windows,
+  );
+}
+
 const LimitField = ({
+  rules,
   limit,
   isDisabled,
   setLimit,
 }: {
+  readonly rules: readonly LiveRule[];
   readonly limit: string;
   readonly isDisabled: boolean;
   setLimit(limit: string): void;
 }): VNode => (
   <label class="field">
-    New limit
+    New limit {describeWindows(rules)}
     <input
       type="number"
       min={1}

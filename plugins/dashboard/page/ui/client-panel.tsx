@@ -16,13 +16,20 @@ import { describeClientStatus } from "../clients/client-status.ts";
 import type { ClientView } from "../clients/client-views.ts";
 import { describeCredits } from "../clients/credits.ts";
 import { describeDemand } from "../clients/demand.ts";
-import { createQuotaLookup, type LimitedRow, listDenialPeriods } from "../clients/denial-history.ts";
+import { type LimitedRow, listDenialPeriods } from "../clients/denial-history.ts";
 import { findKnownStatus } from "../clients/known-status.ts";
 import type { SelectedClient } from "../clients/selected-client.ts";
 import { buildTimeline, describeEvent } from "../clients/timeline.ts";
 import { formatApproxDuration, formatClock, formatCount, formatTimeLeft } from "../format.ts";
 import { formatClientKey } from "../key-names.ts";
-import { formatAuthor, formatList, formatQuota, formatTimeOfDay, formatUntil } from "../phrases.ts";
+import {
+  formatAuthor,
+  formatList,
+  formatPer,
+  formatQuota,
+  formatTimeOfDay,
+  formatUntil,
+} from "../phrases.ts";
 import { formatSettings, getSettingFacts } from "../rules/rule-settings.ts";
 import { getBusiestAccount } from "../snapshot.ts";
 import { rewordForPage } from "../worker-texts.ts";
@@ -53,22 +60,27 @@ interface ClientUsage {
   /** Exists while the client is limited. */
   readonly row: LimitedRow | undefined;
   readonly account: ReturnType<typeof getBusiestAccount>;
+  /** The client's window, and its limit without top-ups and credits. It is `undefined` until that is known. */
   readonly quota: LimitedRow["quota"] | undefined;
-  /** The limit without top-ups and credits. */
-  readonly baseLimit: number | undefined;
   readonly view: ClientView;
 }
 
 function getClientUsage({ store, model }: Dashboard, client: SelectedClient): ClientUsage {
   const row = model.getReports(client).rejected;
   const account = getBusiestAccount(store.state.client);
-  const quota =
-    row?.quota ??
-    createQuotaLookup(store.state, model.now)({ version: "", rule: client.rule, hash: client.hash });
+  const rule = model.rules.get(client.rule);
+  const view = model.getView(client);
 
-  const topUp = (account?.topUp ?? 0) + (account?.creditQuota ?? 0);
-  const baseLimit = account ? Math.max(0, account.limit - topUp) : quota?.limit;
-  return { row, account, quota, baseLimit, view: model.getView(client) };
+  if (account !== undefined && rule !== undefined) {
+    const limit = Math.max(0, account.limit - (account.topUp ?? 0) - (account.creditQuota ?? 0));
+    return { row, account, quota: { ...withUnit(rule, account.unit), limit }, view };
+  }
+
+  // A rejection states the client's limit, but not the window of its plan.
+  const hasOneWindow = store.state.deployed.every(
+    ({ name, calendar }) => name !== client.rule || calendar?.unit === rule?.calendar?.unit,
+  );
+  return { row, account, quota: hasOneWindow ? row?.quota : undefined, view };
 }
 
 /** The keys with which the client's site-wide ban is set and lifted. */
@@ -102,7 +114,7 @@ export function ClientPanel({ selected }: { readonly selected: SelectedClient })
 
   const client = resolveClient(dashboard, selected);
   const usage = getClientUsage(dashboard, client);
-  const { row, account, baseLimit, view } = usage;
+  const { row, account, quota, view } = usage;
   const siteKeys = getSiteKeys(dashboard, client, view);
 
   store.showStatuses([client]);
@@ -149,19 +161,22 @@ export function ClientPanel({ selected }: { readonly selected: SelectedClient })
       ) : (
         state.mayChange && <ActionButtons isOffered={isOffered} action={action} setAction={setAction} />
       )}
-      {action === "top-up" && <TopUpForm client={client} onClose={() => setAction(undefined)} />}
+      {action === "top-up" && (
+        <TopUpForm client={client} quota={quota} onClose={() => setAction(undefined)} />
+      )}
       {action && action !== "top-up" && (
         <ClientForm
           key={action}
           kind={action}
           client={client}
           row={row}
-          limit={baseLimit ?? 1}
+          quota={quota}
           siteKey={action === "block" ? siteKeys.ban : action === "unban" ? siteKeys.lift : undefined}
           setKind={setAction}
         />
       )}
       <UsageFacts usage={usage} />
+      <ReadTime />
       <Timeline client={client} />
       <CounterDetails client={client} />
     </Panel>
@@ -265,13 +280,16 @@ function ActionButtons({ isOffered, action, setAction }: ActionButtonsProps): VN
 
 function UsageFacts({ usage }: { readonly usage: ClientUsage }): VNode {
   const { now } = useDashboard().model;
-  const { row, account, quota, baseLimit } = usage;
+  const { row, account, quota } = usage;
   const { used, limit } = usage.view;
-  const hasNoLimit = isUnlimited(baseLimit, quota);
+  const hasNoLimit = isUnlimited(quota?.limit, quota);
   const pops = row?.pops.map(([pop, denied]) =>
     row.pops.length > 1 ? `${pop}\u00a0(${formatCount(denied)})` : pop,
   );
-  const willReset = account && account.count > 0 && account.resetAt > now && !isForever(account.resetAt);
+  // Under a ban that outlasts the counter, `resetAt` is the end of that ban.
+  const knowsReset = account && account.resetAt > Math.max(now, account.bannedUntil ?? 0);
+  const willReset = knowsReset && account.count > 0 && !isForever(account.resetAt);
+  const period = quota?.calendar?.unit === "forever" ? "" : " in this period";
 
   return (
     <Facts
@@ -282,13 +300,8 @@ function UsageFacts({ usage }: { readonly usage: ClientUsage }): VNode {
             limit !== undefined &&
             (hasNoLimit ? formatCount(used) : `${formatCount(used)} of ${formatCount(limit)}`),
         ],
-        [
-          "Limit",
-          hasNoLimit
-            ? "No limit"
-            : quota && formatQuota({ ...withUnit(quota, account?.unit), limit: baseLimit ?? quota.limit }),
-        ],
-        ["Top-ups", account?.topUp && `+${formatCount(account.topUp)} in this period`],
+        ["Limit", hasNoLimit ? "No limit" : quota && formatQuota(quota)],
+        ["Top-ups", account?.topUp && `+${formatCount(account.topUp)}${period}`],
         ["Credits", account && describeCredits(account, now)],
         ["Plan", account?.plan && formatKey(account.plan)],
         ["Fully resets", willReset && formatTimeOfDay(account.resetAt, now)],
@@ -302,6 +315,24 @@ function UsageFacts({ usage }: { readonly usage: ClientUsage }): VNode {
   );
 }
 
+/** The stream does not report charges and changes of credits from code, so the figures can be older than they seem. */
+function ReadTime(): VNode | null {
+  const { store, model } = useDashboard();
+  const { client } = store.state;
+  if (client === null || client.isOutdated) {
+    return null;
+  }
+
+  return (
+    <p id="client-read" class="hint">
+      Read {formatApproxDuration(Math.max(1_000, model.now - client.at))} ago.{" "}
+      <button type="button" class="link" onClick={() => store.connect()}>
+        Read again
+      </button>
+    </p>
+  );
+}
+
 function OverrideNote({
   client,
   override,
@@ -310,14 +341,17 @@ function OverrideNote({
   readonly override: { readonly limit: number; readonly until: number };
 }): VNode {
   const { store, model } = useDashboard();
-  const hasNoLimit = isUnlimited(override.limit, model.rules.get(client.rule));
+  const rule = model.rules.get(client.rule);
+  const hasNoLimit = isUnlimited(override.limit, rule);
   // The history lacks the overrides from code and from imports.
   const change = model.activeChanges.find(
     (one) => one.what === "override" && one.limit === override.limit && isSameClient(one, client),
   );
   const remove = (): Promise<void> => changeClient(store, [client], [{ kind: "override", limit: null }]);
 
-  const limit = hasNoLimit ? "No limit" : `Limit of ${formatCount(override.limit)}`;
+  const limit = hasNoLimit
+    ? "No limit"
+    : `Limit of ${formatCount(override.limit)}${rule ? ` ${formatPer(rule)}` : ""}`;
   const text = `${limit} ${formatUntil(override.until, model.now)}${change ? `, set by ${formatAuthor(change)}` : ""}.`;
   return (
     <div id="override" class="callout warning">

@@ -315,6 +315,20 @@ export function Table<Row>({
   );
 }
 
+/** Rendering more rows at once would make the page slow. */
+const ROWS_PER_STEP = 100;
+
+/** Returns the number of rows that a long table shows, and a button that raises it. */
+export function useShownRows(total: number): readonly [count: number, button: VNode | false] {
+  const [max, setMax] = useState(ROWS_PER_STEP);
+  const button = total > max && (
+    <button type="button" class="link" onClick={() => setMax(max + ROWS_PER_STEP)}>
+      Show more
+    </button>
+  );
+  return [Math.min(max, total), button];
+}
+
 /** A list of labelled values. Entries without a value are left out. */
 export function Facts({
   facts,

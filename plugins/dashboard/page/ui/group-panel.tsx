@@ -1,15 +1,17 @@
 /** The side panel for a group of similar clients, which can be banned, unbanned or reset together. */
 import type { VNode } from "preact";
-import { useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 import { formatKey } from "../../../../shared/keys/display.ts";
-import type { ActionDuration } from "../admin.ts";
+import { type ActionDuration, fetchRoute } from "../admin.ts";
 import { changeGroup, type GroupAction } from "../bans/actions.ts";
+import { loadGroupMembers } from "../bans/ban-list.ts";
 import { buildTableRows, findGroupBan } from "../clients/client-table.ts";
 import type { GroupLine } from "../clients/limited-overview.ts";
 import { formatCount, pluralize } from "../format.ts";
 import { formatAuthor, formatQuota, formatTimeOfDay, formatUntil } from "../phrases.ts";
+import type { GetRoute } from "../view-loader.ts";
 import { StatusPill } from "./clients.tsx";
-import { ENTRY_DURATIONS, Facts, Select } from "./common.tsx";
+import { ENTRY_DURATIONS, ErrorText, Facts, Select } from "./common.tsx";
 import { useDashboard, useTask } from "./context.ts";
 import { ActionForm, Panel } from "./panel.tsx";
 import { useReasonField } from "./reason-field.tsx";
@@ -107,25 +109,33 @@ function GroupForm({ what, group: { rule, common, clients }, onClose }: GroupFor
   const [replace, replaceInput] = useReplaceField();
   const [done, setDone] = useState(0);
   // The action applies to the clients that the form has announced, even if the group changes meanwhile.
-  const [hashes] = useState(() => {
-    const { everywhere } = store.state;
-    const individuals = new Set(everywhere.getTotals(model.now).listed.map(({ hash }) => hash));
-    return everywhere.listGroupHashes(rule, common, individuals, model.now);
-  });
+  const [hashes, setHashes] = useState<readonly string[] | undefined>(undefined);
+  const loading = useTask("The group could not be loaded");
+  useEffect(() => {
+    const get: GetRoute = (route) => fetchRoute(store.requireAccess(), route);
+    loading.run(async () => setHashes(await loadGroupMembers(store.state, get, { rule, common }, model.now)));
+  }, []);
+
+  if (loading.error !== undefined) {
+    return <ErrorText text={`The clients’ bans could not be loaded: ${loading.error}`} />;
+  }
+  if (hashes === undefined) {
+    return <p role="status">Loading…</p>;
+  }
   if (hashes.length === 0) {
-    return <p class="callout">None of these clients is limited any more.</p>;
+    return <p class="callout">These clients are no longer limited, or have bans of their own.</p>;
   }
   const isBan = what === "block";
   const [, verb, effect] = LABELS[what];
   const title = `${verb} ${pluralize(hashes.length, "client")}`;
   const partial =
     hashes.length < clients
-      ? ` The group has about ${formatCount(clients)} clients, but only these are known individually.`
+      ? ` The group has about ${formatCount(clients)} clients, but the others are left out or not known individually.`
       : "";
   return (
     <ActionForm
       {...{ title, task, onClose }}
-      hint={`${effect} Clients with a row of their own are not affected.${partial}`}
+      hint={`${effect} Clients with a row or a ban of their own are not affected.${partial}`}
       submitLabel={task.isRunning ? `${formatCount(done)} of ${formatCount(hashes.length)}…` : title}
       isDangerous={isBan}
       submit={() =>

@@ -2,6 +2,7 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { LIMIT_MAX } from "../../../../shared/rules/bounds/limit-max.ts";
+import type { LiveRule } from "../../../api/logic/dashboard-stream.ts";
 import { topUpClient } from "../bans/actions.ts";
 import type { SelectedClient } from "../clients/selected-client.ts";
 import { formatClientKey } from "../key-names.ts";
@@ -9,16 +10,18 @@ import { Select } from "./common.tsx";
 import { useDashboard, useTask } from "./context.ts";
 import { ActionForm } from "./panel.tsx";
 
-const VALIDITIES = [
-  ["period", "This period"],
-  ["credits", "Until used"],
-] as const;
+interface TopUpFormProps {
+  readonly client: SelectedClient;
+  /** The client's limit and window, once they are known. */
+  readonly quota: LiveRule | undefined;
+  onClose(): void;
+}
 
-export function TopUpForm({ client, onClose }: { readonly client: SelectedClient; onClose(): void }): VNode {
+export function TopUpForm({ client, quota, onClose }: TopUpFormProps): VNode {
   const { store, model } = useDashboard();
   const task = useTask(`The top-up of ${formatClientKey(client.key)} failed`);
   const [amount, setAmount] = useState("");
-  const [validity, setValidity] = useState<(typeof VALIDITIES)[number][0]>("period");
+  const [validity, setValidity] = useState<"period" | "credits">("period");
   const [isTakeBack, setTakeBack] = useState(false);
   // If a response is lost, a second submission must not add the amount again.
   const [formId] = useState(() => crypto.getRandomValues(new Uint32Array(4)).join("-"));
@@ -31,9 +34,14 @@ export function TopUpForm({ client, onClose }: { readonly client: SelectedClient
       idempotencyKey: formId,
     });
 
+  const hasPeriods = (quota ?? model.rules.get(client.rule))?.calendar?.unit !== "forever";
+  const validities = [
+    ["period", hasPeriods ? "This period" : "Permanently, without credits"],
+    ["credits", "Until used"],
+  ] as const;
   const hint = allowsCredits
     ? "Adds to the client’s quota, on top of its limit. An amount that is valid until used becomes credits."
-    : "Adds to the client’s quota in this period, on top of its limit.";
+    : `Adds to the client’s quota${hasPeriods ? " in this period" : ""}, on top of its limit.`;
   return (
     <ActionForm
       title="Top up"
@@ -55,7 +63,7 @@ export function TopUpForm({ client, onClose }: { readonly client: SelectedClient
           />
         </label>
         {allowsCredits && !isTakeBack && (
-          <Select label="Valid" value={validity} options={VALIDITIES} onChange={setValidity} />
+          <Select label="Valid" value={validity} options={validities} onChange={setValidity} />
         )}
       </div>
       {allowsCredits && (

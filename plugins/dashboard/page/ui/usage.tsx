@@ -32,6 +32,7 @@ import {
   Stat,
   sortRows,
   Table,
+  useShownRows,
   useSorting,
 } from "./common.tsx";
 import { useDashboard, useTask } from "./context.ts";
@@ -39,7 +40,6 @@ import { NoCustomer, useCustomerLookup } from "./customer-lookup.tsx";
 import { DataAge, useViewLoader } from "./data-age.tsx";
 import type { Lookup } from "./key-lookup.ts";
 
-const ROWS_MAX = 100;
 const MONTHS = 12;
 
 const monthFormat = new Intl.DateTimeFormat("en", { month: "long", year: "numeric", timeZone: "UTC" });
@@ -272,7 +272,7 @@ function Report({
 const INVOICE_COLUMNS = INVOICE_FIELDS.map(
   (field): Column<ClientUsage> => ({
     name: field.charAt(0).toUpperCase() + field.slice(1),
-    class: field === "billable" ? "number" : "number wide",
+    class: "number",
     getSortValue: (client) => client[field],
     render: ({ [field]: figure }) => (figure === undefined ? "–" : formatCount(figure)),
   }),
@@ -286,6 +286,7 @@ function CustomerTable({
   readonly total: number;
 }): VNode {
   const [sorting, setSorting] = useSorting();
+  const [shown, moreButton] = useShownRows(clients.length);
   const columns: readonly Column<ClientUsage>[] = [
     {
       name: "Customer",
@@ -332,14 +333,15 @@ function CustomerTable({
         id="usage"
         label="Usage by customer"
         columns={columns}
-        rows={sortRows(clients, columns, sorting).slice(0, ROWS_MAX)}
+        rows={sortRows(clients, columns, sorting).slice(0, shown)}
         sorting={sorting}
         onSort={setSorting}
         getKey={({ hash }) => hash}
       />
-      {clients.length > ROWS_MAX && (
+      {moreButton && (
         <p class="footnote">
-          Showing {ROWS_MAX} of {pluralize(clients.length, "customer")}. The export has all of them.
+          Showing {formatCount(shown)} of {pluralize(clients.length, "customer")}. The export has all of them.{" "}
+          {moreButton}
         </p>
       )}
     </Card>

@@ -15,6 +15,9 @@ const hasNoEstimate = ({ algorithm }: LiveRule): boolean =>
   isConcurrencyLimit(algorithm) || findAlgorithm(algorithm)?.refillsEvenly === true;
 const EMPTY_DEMAND: DemandSummary = { share: 1, clients: 0, peaks: [] };
 
+const NEVER_AUDITED =
+  "Some rules are never audited: those with a queue, a cost from the response, plans with their own window, or a window that starts with the first request or never ends.";
+
 interface Candidate {
   readonly rule: LiveRule;
   readonly demand: DemandSummary;
@@ -53,7 +56,7 @@ export function WhatIfCard(): VNode {
     >
       {candidate === undefined ? (
         <Empty title="No audited clients yet">
-          One in 100 clients is audited. Check back when there is more traffic.
+          One in 100 clients is audited. Check back when there is more traffic. {NEVER_AUDITED}
         </Empty>
       ) : (
         <Preview key={candidate.rule.name} {...candidate} />
@@ -85,6 +88,7 @@ function Preview({ rule, demand, limited }: Candidate): VNode {
       <p id="what-answer" role="status">
         {describeWhatIf(demand, limit, limit <= rule.limit ? limited : 0)}
       </p>
+      {demand.clients === 0 && <p class="hint">{NEVER_AUDITED}</p>}
       {proposal.words && (
         <p id="what-proposal" class="hint">
           {proposal.words}

@@ -18,7 +18,9 @@ const createRow = (hash: string, until: number): BanRow => ({
 });
 
 it("keeps a client with a longer ban out of its group's row", () => {
-  const state = { everywhere: { listGroupHashes: () => ["a", "b"] } } as unknown as State;
+  const state = {
+    everywhere: { listGroupHashes: () => ["a", "b"], listChanges: () => [group] },
+  } as unknown as State;
   const group: ActiveManualChange = {
     what: "block",
     rule: "api",
@@ -26,6 +28,8 @@ it("keeps a client with a longer ban out of its group's row", () => {
     hash: "{}",
     by: "you",
     at: NOW,
+    seconds: 3_600,
+    clients: 1,
     until: UNTIL,
     common: {},
   };
