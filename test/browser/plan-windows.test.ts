@@ -82,9 +82,10 @@ describeInBrowser("with plans that have their own windows", () => {
   });
 
   it("the end of a long ban is not shown as the time of the reset", async () => {
-    await callApi("limit", { rule: "api", key: "joe" });
-    await callApi("block", { rule: "api", key: "joe", seconds: "365d" });
-    const page = await openCustomer("joe", { rule: "api" });
+    await callApi("limit", { rule: "tiers", key: "joe", plan: "pro" });
+    await callApi("block", { rule: "tiers", key: "joe", seconds: "365d" });
+    const page = await openCustomer("joe", { rule: "tiers", plan: "pro" });
+    await waitForText(getFact(page, "Plan"), "pro");
     expect(await getFact(page, "Fully resets").count()).toBe(0);
   });
 
