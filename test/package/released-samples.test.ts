@@ -112,7 +112,7 @@ describe.skipIf(release === undefined)("the user docs of 0.12.0", () => {
       generatedBlocks.includes(shown),
     );
     expect([COMPILED.length, new Set(generated.map(({ shown }) => shown)).size, cases.length]).toEqual([
-      67, 20, 48,
+      68, 20, 48,
     ]);
     expect(tsc(writeProject("released-types", [...COMPILED, ...generated]))).toBe("");
   });

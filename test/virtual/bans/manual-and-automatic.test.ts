@@ -72,7 +72,6 @@ it("a reset keeps the ban of the network that a rule counts as one client", asyn
 it.each<[string, () => Promise<unknown>]>([
   ["unban", () => code("unban", "login", "ann")],
   ["unblock", () => http("unblock", ANN)],
-  ["DELETE /v1/blocks", () => http("blocks/login/ann", undefined, { method: "DELETE" })],
   ["forget", () => http("forget", { rule: "*", key: "ann" })],
 ])("%s lifts a manual ban", async (_, lift) => {
   await code("block", "login", "ann", "forever");

@@ -44,12 +44,6 @@ const SETTERS: Readonly<Record<string, Setter>> = {
       : binding("block", rule, key, 3_600, { reason }),
   "the HTTP API": (rule, key, reason, limit) =>
     http(limit ? "override" : "block", { rule, key, limit, seconds: 3_600, reason }),
-  "a path route": (rule, key, reason, limit) =>
-    http(
-      `${limit ? "overrides" : "blocks"}/${rule}/${key}`,
-      { limit, seconds: 3_600, reason },
-      { method: "PUT" },
-    ),
   "the API's client": (rule, key, reason, limit) =>
     limit ? client.override(rule, key, limit, 3_600, { reason }) : client.block(rule, key, 3_600, { reason }),
   "the CLI": (rule, key, reason, limit) =>

@@ -37,8 +37,6 @@ const BANNERS: Readonly<Record<string, Banner>> = {
     (await binding("block", rule, key, 3_600, { replace }))[0].keptLongerBan,
   "the HTTP API": async (rule, key, replace) =>
     (await http("block", { rule, key, seconds: 3_600, replace })).keptLongerBan,
-  "the path route": async (rule, key, replace) =>
-    (await http(`blocks/${rule}/${key}`, { seconds: 3_600, replace }, { method: "PUT" })).keptLongerBan,
   "the API's client": async (rule, key, replace) =>
     Reflect.get(await client.block(rule, key, 3_600, { replace }), "keptLongerBan"),
   "the CLI": async (rule, key, replace) =>

@@ -126,7 +126,7 @@ it("streams a watched client's usage per POP, its account and its timeline, incl
   const byHash = await followStream({ rule: "demo", key: hash, by: "hash" });
   expect(byHash.getClient()?.accounts).toMatchObject([{ count: 10 }]);
   await byHash.stop();
-  expect((await api(`keys/demo/${hash}?by=hash`, undefined, { method: "DELETE" })).status).toBe(200);
+  expect((await api("reset", { rule: "demo", key: hash, by: "hash" })).status).toBe(200);
   expect((await api("inspect", { rule: "demo", key: ip })).body.accounts).toMatchObject([{ count: 0 }]);
 });
 

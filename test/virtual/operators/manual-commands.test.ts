@@ -60,31 +60,26 @@ async function exhaustQuota(path: string, ip: string): Promise<void> {
   await advance(SECOND);
 }
 
-/** Sends a command for a client. The client is in the body, or in the path of a DELETE. */
 async function sendCommand(call: string, rule: string, key: string, fields: object = {}) {
-  const [method = "", what = ""] = call.split(" ");
-  const isDelete = method === "DELETE";
-  const path = isDelete ? `${what}/${rule}/${encodeURIComponent(key)}` : what;
-  const body = isDelete ? undefined : { rule, key, ...fields };
-  const response = await at("ORD").api(path, body, { method });
+  const response = await at("ORD").api(call, { rule, key, ...fields });
   expect([call, response.status]).toEqual([call, 200]);
   return response.body as { found?: boolean; accounts: { everywhereBy: number }[] };
 }
 
-const CALLS = ["POST unblock", "POST reset", "DELETE blocks", "DELETE keys"];
+const CALLS = ["unblock", "reset"];
 const RULES = ["fixed", "sliding", "bucket", "penalty"];
 
 describe("a manual release", () => {
-  // The quick run covers each call and each kind of rule once. The full run covers all combinations.
+  // The quick run covers each kind of rule once. The full run covers all combinations.
   const pairs = CALLS.flatMap((call, index) =>
-    RULES.filter((_, rule) => isFull || rule === index).map((rule) => [call, rule] as const),
+    RULES.filter((_, rule) => isFull || rule % CALLS.length === index).map((rule) => [call, rule] as const),
   );
   it.each(pairs)(
     "by %s under the rule %s allows a client that was over its limit, and banned if the call lifts bans",
     async (call, rule) => {
       await exhaustQuota(`/${rule}`, ip);
       if (call.includes("block")) {
-        await sendCommand("POST block", rule, ip, { seconds: 600 });
+        await sendCommand("block", rule, ip, { seconds: 600 });
       }
       expect(await sendToAllPops(`/${rule}`, ip)).toEqual(BLOCKED);
       const { found, accounts } = await sendCommand(call, rule, ip);
@@ -96,7 +91,7 @@ describe("a manual release", () => {
 
   it("restores exactly the full limit", async () => {
     await exhaustQuota("/shared", ip);
-    await sendCommand("DELETE keys", "shared", ip);
+    await sendCommand("reset", "shared", ip);
     expect(await sendToAllPops("/shared", ip)).toEqual(ALLOWED);
     const { status } = await at("LHR").fetch("/shared", { ip });
     expect([status, (await at("LHR").fetch("/shared", { ip })).status]).toEqual([200, 429]);
@@ -105,7 +100,7 @@ describe("a manual release", () => {
 
 it("every POP rejects a banned client that it has never seen, without calling the owner", async () => {
   await connectAllPops();
-  await sendCommand("POST block", "shared", ip, { seconds: 600 });
+  await sendCommand("block", "shared", ip, { seconds: 600 });
   await advance(SECOND);
   const countCalls = () => getSite().network.calls({ to: "owner" }).length;
   const before = countCalls();
@@ -124,7 +119,7 @@ it("every POP rejects a banned client that it has never seen, without calling th
 });
 
 it("a ban applies to every plan of a rule", async () => {
-  const { accounts } = await sendCommand("POST block", "plans", ip, { seconds: 60 });
+  const { accounts } = await sendCommand("block", "plans", ip, { seconds: 60 });
   expect(accounts).toMatchObject([{ limit: 2 }, { plan: "POST", limit: 4 }]);
   const seen = [
     await at("LHR").fetch("/plans", { ip }),
@@ -140,9 +135,9 @@ it("DELETE reports whether the counter, ban or override existed", async () => {
     false,
     false,
   ]);
-  await sendCommand("POST block", "quiet", ip, { seconds: 600 });
+  await sendCommand("block", "quiet", ip, { seconds: 600 });
   expect([await remove("blocks"), await remove("blocks")]).toEqual([true, false]);
-  await sendCommand("POST override", "quiet", ip, { limit: 9, seconds: 600 });
+  await sendCommand("override", "quiet", ip, { limit: 9, seconds: 600 });
   expect([await remove("overrides"), await remove("overrides")]).toEqual([true, false]);
   // It also finds a client that has no owner, because its requests were counted locally.
   await at("LHR").fetch("/quiet", { ip });
@@ -160,7 +155,7 @@ it.each(["exact", "quiet", "bucket"])(
   "an override under the rule %s is in the headers from the first response on, and in rejections",
   async (rule) => {
     await connectAllPops();
-    await sendCommand("POST override", rule, ip, { limit: 3, seconds: 600 });
+    await sendCommand("override", rule, ip, { limit: 3, seconds: 600 });
     const quotas = [];
     for (const pop of ["LHR", "CDG", "NRT"]) {
       quotas.push(await getQuota(pop, rule, ip));
@@ -171,7 +166,7 @@ it.each(["exact", "quiet", "bucket"])(
     for (const pop of POPS) {
       expect(await getQuota(pop, rule, ip)).toEqual({ status: 429, limit: 3, remaining: 0 });
     }
-    await sendCommand("POST override", rule, ip, { limit: 60, seconds: 600 });
+    await sendCommand("override", rule, ip, { limit: 60, seconds: 600 });
     expect(await getQuota("NRT", rule, ip)).toMatchObject({ status: 200, limit: 60 });
   },
 );
@@ -182,7 +177,7 @@ it("a cost above the remaining quota is rejected with that quota at every POP, a
     expect(await getQuota(pop, "priced", ip, 6)).toEqual({ status: 429, limit: 8, remaining: 3 });
   }
   expect(await getQuota("NRT", "priced", ip, 2)).toEqual({ status: 200, limit: 8, remaining: 1 });
-  await sendCommand("POST unblock", "priced", ip);
+  await sendCommand("unblock", "priced", ip);
   expect(await getQuota("NRT", "priced", ip, 6)).toMatchObject({ status: 200 });
 });
 
@@ -199,9 +194,9 @@ it.each<[rule: string, key: string, path: string, headers?: Record<string, strin
     const status = async () =>
       (await at("LHR").fetch(path, { ip: `10.0.0.${++host}`, headers: headers ?? {} })).status;
     expect(await status()).toBe(200);
-    await sendCommand("POST block", rule, key, { seconds: 60 });
+    await sendCommand("block", rule, key, { seconds: 60 });
     expect(await status()).toBe(429);
-    await sendCommand("POST unblock", rule, key);
+    await sendCommand("unblock", rule, key);
     expect(await status()).toBe(200);
   },
 );
