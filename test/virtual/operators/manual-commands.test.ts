@@ -128,20 +128,21 @@ it("a ban applies to every plan of a rule", async () => {
   expect(seen.map(({ status }) => status)).toEqual([429, 429]);
 });
 
-it("DELETE reports whether the counter, ban or override existed", async () => {
-  const remove = async (what: string) => (await sendCommand(`DELETE ${what}`, "quiet", ip)).found;
-  expect([await remove("keys"), await remove("blocks"), await remove("overrides")]).toEqual([
+it("a removal reports whether the counter, ban or override existed", async () => {
+  const remove = async (call: string) =>
+    (await sendCommand(call, "quiet", ip, call === "override" ? { limit: null } : {})).found;
+  expect([await remove("reset"), await remove("unblock"), await remove("override")]).toEqual([
     false,
     false,
     false,
   ]);
   await sendCommand("block", "quiet", ip, { seconds: 600 });
-  expect([await remove("blocks"), await remove("blocks")]).toEqual([true, false]);
+  expect([await remove("unblock"), await remove("unblock")]).toEqual([true, false]);
   await sendCommand("override", "quiet", ip, { limit: 9, seconds: 600 });
-  expect([await remove("overrides"), await remove("overrides")]).toEqual([true, false]);
+  expect([await remove("override"), await remove("override")]).toEqual([true, false]);
   // It also finds a client that has no owner, because its requests were counted locally.
   await at("LHR").fetch("/quiet", { ip });
-  expect(await remove("keys")).toBe(true);
+  expect(await remove("reset")).toBe(true);
 });
 
 /** Sends a request with this cost. Returns its status and the quota in its headers. */
