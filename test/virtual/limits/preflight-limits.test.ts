@@ -139,6 +139,11 @@ it("under `count`, the guard against floods lets a large quota be spent within a
   expect(await countImitations([first], 710)).toBe(700);
 });
 
+it("a rule that counts no 2xx response limits no successful preflight", async () => {
+  const { first } = await start({ count: { status: 401 } });
+  expect(await countImitations([first], 610)).toBe(610);
+});
+
 it("a preflight is given back to the first of two middlewares", async () => {
   const { first } = await start({ count: "successes" }, {}, ({ createLimiter, rules }) => {
     const limiter = createLimiter({ rules });
