@@ -328,8 +328,9 @@ function settleLate(account: Account, ticket: string, cost: number, now: EpochMs
     let creditsMax = refund.cost;
     if (period && period.end > now && slot.at >= account.forgivenUntil) {
       const own = Math.max(0, (slot.prepaid ?? 0) - (account.topUp?.spent ?? 0));
-      const freed = Math.min(period.limit - period.own + refund.cost - own, period.returnable);
-      creditsMax = Math.min(refund.cost, Math.max(own, Math.min(period.counted - period.own, own + freed)));
+      const replaceable = Math.min(period.counted - period.own, period.returnable);
+      const replaced = Math.min(replaceable, period.limit - period.own + refund.cost);
+      creditsMax = Math.min(refund.cost, Math.max(own, replaced));
     }
     const logged = refund.cost - getDroppedCredits(account, { ...refund, cost: creditsMax });
     const lowerLog = (): void => reduceCharge(account, refund.at, logged);
