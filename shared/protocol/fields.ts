@@ -24,5 +24,10 @@ export const flag = v.optional(v.boolean());
 export const list = <Item>(item: v.GenericSchema<unknown, Item>): v.GenericSchema<unknown, readonly Item[]> =>
   v.array(item);
 
+/** Idempotency records. */
+export const recordsSchema = list<readonly [id: string, type: string, amount: number, until: EpochMs]>(
+  v.strictTuple([v.string(), v.string(), count, time]),
+);
+
 /** The names of a rule and of its client in usage records, under which the owner records how usage is paid for. */
 export const usageIdSchema = v.optional(v.object({ rule: v.string(), key: hex(16) }));

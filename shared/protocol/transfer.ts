@@ -3,7 +3,7 @@
 import * as v from "valibot";
 import { NEVER } from "../time.ts";
 import { lotsSchema } from "./credits.ts";
-import { count, flag, list, time } from "./fields.ts";
+import { count, flag, list, recordsSchema, time } from "./fields.ts";
 import { stampSchema } from "./manual-state.ts";
 
 /** Locates an account, even if it is inactive. The fields are those of a hub's list entry. */
@@ -17,7 +17,7 @@ const transferSchema = v.object({
   /** Identify the balances that the credits come from. Each is the `at` of an exported entry. */
   origins: list(count),
   /** The idempotency records of the purchases, so that a payment that is sent again stays a duplicate. */
-  purchases: list(v.pipe(v.strictTuple([v.string(), v.string(), count, time]), v.readonly())),
+  purchases: recordsSchema,
   /** The amount of the last purchase, if no warning of `warn_remaining` has followed it. */
   unwarned: v.optional(count),
 });

@@ -43,7 +43,7 @@ export class DegradedTracker {
     now: EpochMs,
     cause?: FailureCause,
   ): readonly DegradedChange[] {
-    const ended = this.endRecovered(now);
+    const ended = this.#endRecovered(now);
     const period = this.#periods.get(ruleIndex);
     if (source === "owner" && period !== undefined) {
       return [...ended, this.#end(ruleIndex, period)];
@@ -71,7 +71,7 @@ export class DegradedTracker {
   }
 
   /** Ends the periods without a recent degraded decision, and returns them. */
-  endRecovered(now: EpochMs): readonly DegradedChange[] {
+  #endRecovered(now: EpochMs): readonly DegradedChange[] {
     const ended: DegradedChange[] = [];
     for (const [ruleIndex, period] of this.#periods) {
       if (after(period.lastAt, DEGRADED_RECOVERY) <= now) {

@@ -1,4 +1,4 @@
-/** What a move does with each field of an account. A new field does not compile until it has a row here. */
+/** What a move does with each field of an account. A new field does not compile until it is listed here. */
 
 import { ALGORITHMS } from "../../algorithms/table.ts";
 import { getLongestUnit } from "../../calendar.ts";
@@ -7,12 +7,39 @@ import { getNominalWindow } from "../../entries/override-rate.ts";
 import type { RulePolicy } from "../../protocol/policy.ts";
 import type { Account } from "../account.ts";
 
+/** These belong to the address, or to the owner that runs there. */
+type StayingField =
+  | "key"
+  | "label"
+  | "epoch"
+  | "version"
+  | "epochUnwritten"
+  | "loadedEpoch"
+  | "parcel"
+  | "peers"
+  | "handedOver"
+  | "executed"
+  // Usage records are delivered from where they were made.
+  | "pluginData"
+  | "unrecorded"
+  | "unrecordedCost"
+  | "endedTopUp"
+  | "samples"
+  | "waiting"
+  | "announced"
+  | "warningCheckAt"
+  | "grantRun"
+  | "deniedAt"
+  | "costDeniedUntil"
+  | "isBusy"
+  | "isWithheld"
+  | "overload";
+
 /**
- * - `stays`: it belongs to the address, or to the owner that runs there.
  * - `counter`: it describes the usage. These fields are taken together from one account, if both count alike.
  * - `merged`: `arrive.ts` combines the values of both accounts.
  */
-type Fate = "stays" | "counter" | "merged";
+type Fate = "counter" | "merged";
 
 const FATES = {
   slots: "counter",
@@ -43,38 +70,12 @@ const FATES = {
   commandedAt: "merged",
   // Only reservations move. An isolate returns its lease where it got it.
   leases: "merged",
-
-  key: "stays",
-  label: "stays",
-  epoch: "stays",
-  version: "stays",
-  epochUnwritten: "stays",
-  loadedEpoch: "stays",
-  parcel: "stays",
-  peers: "stays",
-  handedOver: "stays",
-  executed: "stays",
-  // Usage records are delivered from where they were made.
-  pluginData: "stays",
-  unrecorded: "stays",
-  unrecordedCost: "stays",
-  endedTopUp: "stays",
-  samples: "stays",
-  waiting: "stays",
-  announced: "stays",
-  warningCheckAt: "stays",
-  grantRun: "stays",
-  deniedAt: "stays",
-  costDeniedUntil: "stays",
-  isBusy: "stays",
-  isWithheld: "stays",
-  overload: "stays",
-} as const satisfies Record<keyof Account, Fate>;
+} satisfies Record<Exclude<keyof Account, StayingField>, Fate>;
 
 /** Returns the account's fields that have one of these fates. */
 export const pickFields = (account: Account, ...fates: readonly Fate[]): Partial<Account> =>
   Object.fromEntries(
-    Object.entries(account).filter(([name]) => fates.includes(FATES[name as keyof Account])),
+    Object.entries(account).filter(([name]) => fates.includes(FATES[name as keyof typeof FATES])),
   );
 
 export const getWindowLength = (policy: RulePolicy): number =>

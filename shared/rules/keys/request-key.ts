@@ -193,7 +193,7 @@ export class KeyExtractor {
     }
 
     const { missing } = this.rule;
-    if (missing === "ip" || keySource === undefined || !this.isMissingPart(keySource)) {
+    if (missing === "ip" || keySource === undefined || !this.#isMissingPart(keySource)) {
       return "counted";
     }
 
@@ -248,7 +248,7 @@ export class KeyExtractor {
 
   /** True if the request's URL identifies its client. */
   hasKeyInUrl(attributes: RequestAttributes): boolean {
-    if (this.isMissingPart(attributes)) {
+    if (this.#isMissingPart(attributes)) {
       return false;
     }
     const has = (wanted: KeyPart["kind"]): boolean => this.parts.some(({ kind }) => kind === wanted);
@@ -259,13 +259,13 @@ export class KeyExtractor {
    * True if the request lacks a part of the key. The IP address never counts as missing, because clients
    * without one share a counter.
    */
-  isMissingPart(attributes: RequestAttributes): boolean {
+  #isMissingPart(attributes: RequestAttributes): boolean {
     return this.parts.some((part) => part.kind !== "ip" && getPartValues(part, attributes).length === 0);
   }
 
   /** True if `missing = "skip"` applies. */
   isSkipped(attributes: RequestAttributes): boolean {
-    return this.rule.missing === "skip" && this.isMissingPart(attributes);
+    return this.rule.missing === "skip" && this.#isMissingPart(attributes);
   }
 
   /**
