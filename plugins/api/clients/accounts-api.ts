@@ -122,8 +122,12 @@ export class AccountsApi {
 
   /** Returns the client's hashes from before an edit of its rule or a new secret. Its entries keep them until it returns. */
   findEarlierHashes(client: ClientCall): { readonly earlierHashes?: readonly string[] } {
-    const counters =
-      client.rule === WHOLE_SITE ? [] : this.listCounters(client).filter(({ byHash }) => !byHash);
+    // A network and a site-wide ban have no counter, and a hash does not reveal its key.
+    const hasCounters =
+      client.rule !== WHOLE_SITE &&
+      !client.byHash &&
+      this.#scope.rules.listCounters(client.rule).every((handle) => lookUp(handle, client.key));
+    const counters = hasCounters ? this.listCounters(client).filter(({ byHash }) => !byHash) : [];
     const hashes = counters.flatMap(({ handle: { limiter, index }, resolved: { key } }) =>
       limiter.groups
         .listAll(index)
