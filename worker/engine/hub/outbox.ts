@@ -6,7 +6,7 @@
  * it starts new ones for the new hub.
  */
 
-import { sleep, withTimeout } from "../../../platform/timer.ts";
+import { withTimeout } from "../../../platform/timer.ts";
 import {
   type FlushScheduler,
   type OutboundMessage,
@@ -51,12 +51,6 @@ const IDLE_POLL_INTERVAL: DurationMs = durationMs(5_000);
 /** An isolate can be idle once it has decided no request for this long. A page's requests follow each other sooner. */
 const IDLE_AFTER: DurationMs = durationMs(2_000);
 
-/** The data of a request that arrives this close to a session's end may first be sent at the final poll. */
-const STANDBY_LEAD: DurationMs = durationMs(20_000);
-
-/** How long such a request stands by. By then the session's last call has ended, and the request can still send. */
-const STANDBY_WAIT: DurationMs = durationMs(STANDBY_LEAD + 2_000);
-
 /** A topic, and the way to its receiver. */
 export interface OutboxChannel<Message extends OutboundMessage = OutboundMessage> {
   readonly topic: OutboundTopic<Message>;
@@ -86,6 +80,11 @@ export interface OutboxSender {
   onHubChange(): void;
   /** @param hasHub false if the isolate has never listened to a hub */
   sendDue(session: FlushSession, hasHub: boolean, now: EpochMs): void;
+  /**
+   * A session cannot repeat its last message, and no further request may arrive before the isolate is evicted. One late
+   * request therefore outlives the session, and sends what has not been acknowledged.
+   */
+  standBy(outbox: Outbox, session: FlushSession, now: EpochMs, ctx: WaitUntilContext): void;
   /** Handles a text message from the hub's WebSocket. */
   onMessage(text: string): void;
 }
@@ -123,8 +122,6 @@ export const isCancelled = ({ pollsBy }: FlushSession, now: EpochMs): boolean =>
 export class Outbox {
   /** `undefined` without channels. Sessions still run then, because the hub's connection relies on their polls. */
   readonly #sender: OutboxSender | undefined;
-  /** The topics for which a request stands by. */
-  readonly #standbyTopics: readonly OutboundTopic[];
   /** The hub of this isolate, once it listens to one. */
   #hub: Region | undefined;
   #session: FlushSession | undefined;
@@ -139,7 +136,6 @@ export class Outbox {
   /** @param channels the channels of the plug-ins */
   constructor(channels: readonly OutboxChannel[]) {
     this.#sender = channels[0]?.createSender(channels);
-    this.#standbyTopics = channels.flatMap(({ topic }) => (topic.needsStandby ? topic : []));
   }
 
   /** The id by which the hub finds its last receipt. It is empty if no channel gets receipts. */
@@ -183,8 +179,8 @@ export class Outbox {
       const brief = isBrief(ctx);
       const endsAt = after(now, brief ? BRIEF_SESSION_MAX : FLUSH_SESSION_MAX);
       this.#startSession(this.#hub ?? region, endsAt, now, ctx, brief);
-    } else if (this.#standbyTopics.length > 0) {
-      this.#standBy(now, ctx);
+    } else if (this.#session !== undefined) {
+      this.#sender?.standBy(this, this.#session, now, ctx);
     }
   }
 
@@ -192,28 +188,11 @@ export class Outbox {
     return this.#sender?.scheduler.needsContext(now) === true && canCall(ctx, now);
   }
 
-  /**
-   * A session cannot repeat its last message, and no further request may arrive before the isolate is evicted. One late
-   * request therefore outlives the session, and sends what has not been acknowledged.
-   */
-  #standBy(now: EpochMs, ctx: WaitUntilContext): void {
-    const session = this.#session;
-    if (session === undefined || session.hasStandby || between(now, session.endsAt) > STANDBY_LEAD) {
-      return;
+  /** Starts a session for a request that has stood by, unless another is active. */
+  takeOver(previous: FlushSession, endsAt: EpochMs, now: EpochMs, ctx: WaitUntilContext): void {
+    if (this.#canStartSession(now, ctx)) {
+      this.#startSession(this.#hub ?? previous.hub, endsAt, now, ctx, false);
     }
-    const hasData = (at: EpochMs): boolean => this.#standbyTopics.some((topic) => topic.needsContext(at));
-    if (!hasData(now) || isBrief(ctx) || !canCall(ctx, now)) {
-      return;
-    }
-
-    session.hasStandby = true;
-    const takeOver = (): void => {
-      const at = epochMs(Date.now());
-      if (hasData(at) && this.#canStartSession(at, ctx)) {
-        this.#startSession(this.#hub ?? session.hub, after(now, FLUSH_SESSION_MAX), at, ctx, false);
-      }
-    };
-    ctx.waitUntil(sleep(STANDBY_WAIT).then(takeOver));
   }
 
   #startSession(
