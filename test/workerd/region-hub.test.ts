@@ -163,7 +163,7 @@ describe.each([
     expect(cached).toMatchObject([
       {},
       { size: 1 },
-      true,
+      null,
       [{ rule: "test", version: "00112233445566aa" }],
       { size: 1 },
     ]);

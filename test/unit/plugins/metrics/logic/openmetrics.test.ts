@@ -186,7 +186,7 @@ describe("the OpenMetrics output", () => {
     const [counted] = tally.toReading(tally.snapshot()).rules;
     // The local allowance paid for three requests.
     const fromLease = decisionSources.filter((how) => how === "credit").length - 3;
-    expect(counted?.further).toEqual([fromLease, 0]);
+    expect(counted?.further).toEqual([fromLease]);
     expect(fromLease > 0).toBe(fields.lease === "auto");
   });
 

@@ -138,16 +138,16 @@ describe("a top-up", () => {
     expect(world.requestAndDeliver(0).decision?.quotas).toMatchObject([{ limit: 100, remaining: 99 }]);
   });
 
-  it("shows at once in an isolate that holds a lease", () => {
+  it("shows at once in an isolate that holds a lease for a claimed client", () => {
     const world = createWorld({ limit: 1_000 });
-    for (let sent = 0; sent < 300; sent += 1) {
+    for (let sent = 0; sent < 900; sent += 1) {
       world.requestAndDeliver(0);
     }
     world.command(topUp(50));
     world.deliverAll();
     expect(world.request(0).decision).toMatchObject({
       how: "credit",
-      quotas: [{ limit: 1_050, remaining: 749 }],
+      quotas: [{ limit: 1_050, remaining: 149 }],
     });
   });
 
