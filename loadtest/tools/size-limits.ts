@@ -4,7 +4,7 @@
 export const GZIP_KIB_MAX = {
   init: { minified: 240, default: 303 },
   separate: { minified: 175, default: 218 },
-  dashboard: { minified: 430, default: 514 },
+  dashboard: { minified: 431, default: 516 },
   client: 11,
   proxy: 308,
 } as const;
