@@ -14,7 +14,7 @@ import type { Decision } from "../../shared/isolate/decision.ts";
 import { isClientExhausted } from "../../shared/isolate/view.ts";
 import type { KeyHasher } from "../../shared/keys/key.ts";
 import type { KeyHash } from "../../shared/protocol/policy.ts";
-import { isOnlyForPreflights } from "../../shared/rules/keys/request-key.ts";
+import { isOnlyForPreflights } from "../../shared/rules/keys/preflight-rules.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { epochMs } from "../../shared/time.ts";
 import type { HubConnection } from "./hub/connection.ts";

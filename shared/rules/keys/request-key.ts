@@ -30,6 +30,7 @@ import {
 } from "../lists/allow-deny.ts";
 import { type Condition, compilePlanCondition } from "../matching/conditions.ts";
 import type { Rule } from "../rule.ts";
+import { isOnlyForPreflights } from "./preflight-rules.ts";
 
 /** The key and cost of a request, by rule index. */
 export interface KeyAndCost {
@@ -116,14 +117,6 @@ export const PREFLIGHT_PREFIXES: readonly string[] = [PREFLIGHT_PREFIX, DENIED_P
 
 export const getPreflightPrefix = (isSecond: boolean): string =>
   isSecond ? DENIED_PREFLIGHT_PREFIX : PREFLIGHT_PREFIX;
-
-/** True for a rule or a plan only for `OPTIONS`, whose purpose is to count preflights. */
-export const isOnlyForPreflights = ({ plan, match }: Rule): boolean =>
-  plan?.name === "OPTIONS" || match.methods?.join() === "OPTIONS";
-
-/** True if the rule does not count a preflight to which the handler only responds with CORS headers. */
-export const givesPreflightsBack = (rule: Rule): boolean =>
-  rule.count !== undefined && !isOnlyForPreflights(rule);
 
 /**
  * Returns the readable form of a custom key. It never collides with a key that is extracted from a request.

@@ -2,7 +2,6 @@
  * Lets a framework's adapter get a middleware from a limiter without importing `createLimiter`, which a
  * Worker may not use.
  */
-import { formatValue } from "../../../shared/format-value.ts";
 import type { Gate } from "./gate.ts";
 
 export const CREATE_ROUTE: unique symbol = Symbol.for("onecount.route");
@@ -19,7 +18,7 @@ export function createRoute(limiter: unknown, args: readonly unknown[]): Gate {
     return limiter[CREATE_ROUTE](args);
   }
   throw new TypeError(
-    `rateLimit: expected a limiter from createLimiter as the first argument, got ${formatValue(limiter)}. ` +
+    `rateLimit: expected a limiter from createLimiter as the first argument, got the type ${typeof limiter}. ` +
       'Write rateLimit(createLimiter({ rules: { api: { limit: 100, window: "1m" } } }), "api")',
   );
 }
