@@ -87,9 +87,11 @@ export function upgradeAccount(
   }
   account.announced = { ...announced, claimedUntil: later(announced.claimedUntil, row.longClaimUntil) };
   endUnreportedGrants(account);
-  if (account.warned.length === 0 && row.warnedUntil !== NEVER) {
+  if (account.warned === undefined && row.warnedUntil !== NEVER) {
     // The row does not say under which limit. As no limit exceeds this one, only a command rearms the level.
-    account.warned = [{ level: policy.warnAt ?? 0, until: row.warnedUntil, limit: Number.MAX_SAFE_INTEGER }];
+    account.warned = [
+      { level: policy.warnAt ?? 0, until: row.warnedUntil, limit: Number.MAX_SAFE_INTEGER, used: 0 },
+    ];
   }
 
   if (creditRecord !== undefined && creditRecord.holds === undefined) {

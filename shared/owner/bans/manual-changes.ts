@@ -8,7 +8,8 @@ import { clearUsage } from "../commands/adjustments.ts";
 import { forgetAnchor } from "../quota/anchor.ts";
 import { changeLimit } from "../quota/plan-window.ts";
 import { countUsage, getOverLimitUntil, getQuota, getUsedQuota, recordFormerLimit } from "../quota/quota.ts";
-import { rearmWarnings } from "../quota/warning-records.ts";
+import { rearmMarks } from "../quota/remaining-warning.ts";
+import { rearmWarnings } from "../quota/warning.ts";
 
 /** Removes what a reset alone would keep: the manual ban, the anchor, the override, top-ups, credits and idempotency keys. */
 export function forgetClient(account: Account, now: EpochMs): void {
@@ -22,8 +23,7 @@ export function forgetClient(account: Account, now: EpochMs): void {
   account.unrecorded = undefined;
   account.lastRequest = undefined;
   account.lastCost = undefined;
-  account.warned = [];
-  account.purchase = undefined;
+  account.marks = undefined;
   account.transfers = undefined;
   account.idempotency = undefined;
   account.notes = undefined;
@@ -42,6 +42,7 @@ export function resetAccount(account: Account, now: EpochMs): void {
   }
   account.autoBan = undefined;
   rearmWarnings(account, now);
+  rearmMarks(account, now);
 }
 
 /**
@@ -101,5 +102,6 @@ export function applyOverride(account: Account, action: ActionByKind<"override">
   // If plans have different windows, an override also changes which usage counts.
   if (added > countUsage(account, [], now) - usedBefore) {
     rearmWarnings(account, now);
+    rearmMarks(account, now);
   }
 }

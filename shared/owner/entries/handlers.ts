@@ -67,11 +67,10 @@ const mustBeListed = (
   now: EpochMs,
 ): boolean => isDifferent || (isFinal === true && getManualState(account, now) !== undefined);
 
-/** A new parcel is announced with its confirmation, but the revocation of leases cannot wait for that. */
+/** A new parcel is announced with its confirmation. */
 const departOnce = createHandler(
   depart,
-  (isDifferent, account) =>
-    (isDifferent && account.parcel === undefined) || account.leases.revokedSources.length > 0,
+  (isDifferent, account) => isDifferent && account.parcel === undefined,
 );
 
 export const handleDepart: Handler<ActionByKind<"depart">> = (account, command, action, now) => {

@@ -63,7 +63,6 @@ export function applyUsageReport(
     seq: request.seq,
     spent: request.spent + sumCosts(charges),
     charges,
-    recordedTotal: previous?.recordedTotal,
     seenAt: now,
     until: request.keptMs === undefined ? getLeaseExpiry(policy, now) : after(now, request.keptMs),
     granted: toGrantedCost(now, getReservedCost(request, charges), request.keptOpen),
