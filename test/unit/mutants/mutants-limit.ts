@@ -1,4 +1,5 @@
 /** Mutants of the code that lets requests with different limits share one counter. The limit worlds have to catch them. */
+import { FAULT_NAMES } from "../../../simulation/simulator/faults.ts";
 import { edit, type Mutant } from "./mutant.ts";
 
 const NO_FAULTS = { limits: "only", faults: [] } as const;
@@ -151,6 +152,8 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   {
     name: "an override scales the rounded burst of a limit from code",
     seed: 3_705,
+    // The seed draws its rare world only from these faults.
+    faults: FAULT_NAMES.filter((fault) => fault !== "refuse"),
     edits: [edit("protocol/limit.ts", "rule.burstRatio ?? ", "")],
     caughtBy: ["own-limit", "limit-no-false-rejections"],
     limits: "only",
