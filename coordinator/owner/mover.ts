@@ -181,6 +181,11 @@ export class Mover {
     );
   }
 
+  /** Returns a text that changes whenever the account leaves or arrives. */
+  describeMoves(client: AccountRef): string {
+    return String(this.#getAccount(client)?.peers?.map(({ movedAt }) => movedAt));
+  }
+
   /** Returns the peers that may still have the keys of charges, which stay where they were used. */
   listChargePeers(client: AccountRef, except: readonly AccountAddress[]): readonly AccountAddress[] {
     const now = Date.now();

@@ -10,6 +10,8 @@ export interface Quota {
   readonly remaining: number;
   /** The cost that counts against the limit. Only set if the owner has decided the request. */
   readonly used?: number | undefined;
+  /** True if the request holds a slot whose final cost the owner records as usage. */
+  readonly isRecorded?: boolean | undefined;
   /** When the full quota is available again. For the rule that rejected a request: when that request fits. */
   readonly resetAt: EpochMs;
   /** When more quota is available, and enough for another request of this cost. The default is `resetAt`. */

@@ -18,6 +18,8 @@ const transferSchema = v.object({
   origins: list(count),
   /** The idempotency records of the purchases, so that a payment that is sent again stays a duplicate. */
   purchases: recordsSchema,
+  /** The amount of the last purchase, if no warning of `warn_remaining` has followed it. */
+  unwarned: v.optional(count),
 });
 export type Transfer = Readonly<v.InferOutput<typeof transferSchema>>;
 

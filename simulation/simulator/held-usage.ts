@@ -32,7 +32,7 @@ export function runHeldUsage(random: Random, databases: readonly MemoryDatabase[
   const isolates = ["a.1", "b.1"].map((source) => ({
     source,
     seq: 0,
-    handover: new Handover(RULE, KEY, true),
+    handover: new Handover(RULE, KEY, { mayOffer: true }),
   }));
   let usage = createAccountUsage(RULE, KEY, "owner");
   let now: EpochMs = epochMs(FIRST_HOUR * HOUR_MS);
@@ -54,7 +54,7 @@ export function runHeldUsage(random: Random, databases: readonly MemoryDatabase[
         usage = correctGrant(usage, request, now);
       }
       if (!isFault()) {
-        handover.onGrant(seq, getRecordedCost(usage, request));
+        handover.onGrant(request, { recorded: getRecordedCost(usage, request) } as GrantReply, now);
       }
     }
     if (cost === 0 || isFault()) {

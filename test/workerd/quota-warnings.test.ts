@@ -158,3 +158,16 @@ it("an owner warns once when a balance falls to warn_remaining, and again after 
   const warning = { kind: "warn_remaining", level: 100, remaining: 90 };
   await vi.waitFor(() => expect(warnings).toMatchObject([warning, warning]));
 });
+
+it("a purchase below the level of warn_remaining is warned about when the balance falls", async () => {
+  const api = { match: false, limit: 0, window: "month", warn_remaining: 500 } as const;
+  const limiter = createLimiter({ rules: { api } });
+  const warnings: QuotaWarning[] = [];
+  Object.assign(env, { WARN_QUEUE: { send: async (warning: QuotaWarning) => void warnings.push(warning) } });
+  onTestFinished(() => void Object.assign(env, { WARN_QUEUE: undefined }));
+
+  const id = crypto.randomUUID();
+  await limiter.topUp("api", id, 400, { carryOver: true });
+  await limiter.limit("api", id, { cost: 10 });
+  await vi.waitFor(() => expect(warnings).toMatchObject([{ level: 500, remaining: 390 }]));
+});

@@ -5,13 +5,15 @@
 import { ALGORITHMS } from "../../algorithms/table.ts";
 import { getAlignmentAt } from "../../calendar.ts";
 import { CREDIT_REFUND_TTL } from "../../protocol/credits.ts";
+import type { Spending } from "../../spending.ts";
 import { after, type EpochMs, epochMs, NEVER } from "../../time.ts";
 import type { Account, Overage } from "../account.ts";
 import { sumLots } from "../credits/balance.ts";
 import { PERIODS_MAX } from "../credits/credits.ts";
 import { contains, getEarlierShares, listHeldCredits } from "../credits/holds.ts";
+import { getAlgorithm } from "../quota/algorithms.ts";
 import { getOwnLimit, getPeriodEnd } from "../quota/period-quota.ts";
-import { addFigures, countOwnUsage } from "./payments.ts";
+import { addFigures, countOwnUsage, notePrepaid } from "./payments.ts";
 
 export const getOverageExpiry = ({ overage }: Account): EpochMs =>
   overage?.length ? after((overage.at(-1) as Overage).end, CREDIT_REFUND_TTL) : NEVER;
@@ -24,7 +26,7 @@ export const countClaimedQuota = (account: Account, now: EpochMs): number =>
   getEarlierShares(account);
 
 export const clearOverage = ({ overage }: Account): Account["overage"] =>
-  overage?.map((record) => ({ ...record, isCleared: true }));
+  overage?.map((record) => ({ ...record, isCleared: true, isLeft: undefined }));
 
 const listRefundable = ({ overage = [] }: Account, now: EpochMs): Overage[] =>
   overage.filter(({ end }) => after(end, CREDIT_REFUND_TTL) > now);
@@ -53,18 +55,22 @@ function lowerOverage(account: Account, record: Overage, amount: number): void {
   addFigures(account, 0, 0, -amount);
 }
 
-/** Cancels up to `cost` of the overage of the period that contains `at`, and returns how much that is. */
+/**
+ * Cancels up to `cost` of the overage of the period that contains `at`, and returns how much that is.
+ * @param forgivenMax the most to cancel of the overage from before a reset
+ */
 export function cancelOverage(
   account: Account,
-  at: EpochMs,
-  cost: number,
+  { at, cost }: Spending,
+  forgivenMax: number,
   now: EpochMs,
 ): [total: number, cleared: number] {
   let [cancelled, cleared] = [0, 0];
   for (const record of listRefundable(account, now)
     .filter((one) => contains(one, at))
     .reverse()) {
-    const amount = Math.min(record.amount, cost - cancelled);
+    const max = record.isCleared && !record.isLeft ? Math.max(0, forgivenMax - cleared) : cost;
+    const amount = Math.min(record.amount, cost - cancelled, max);
     if (account.topUp?.base !== undefined && record === findCounted(account, now)) {
       account.topUp = { ...account.topUp, base: Math.max(0, account.topUp.base - amount) };
     }
@@ -75,18 +81,39 @@ export function cancelOverage(
   return [cancelled, cleared];
 }
 
+const countFreeQuota = (account: Account, now: EpochMs): number =>
+  getOwnLimit({ ...account, topUp: undefined }) +
+  (account.topUp?.spent ?? 0) -
+  countClaimedQuota(account, now);
+
+/** The plan's free quota pays the overage of another plan's running period, if its window contains that period. */
+export function coverLeftOverage(account: Account, now: EpochMs): void {
+  const { policy, overage = [] } = account;
+  for (const record of overage) {
+    const isContained = record.isLeft && record.end > now && getPeriodEnd(policy, record.start) > now;
+    const cost = isContained ? Math.min(record.amount, countFreeQuota(account, now)) : 0;
+    if (cost > 0) {
+      lowerOverage(account, record, cost);
+      // A view of the account shares its log.
+      account.slots = [...account.slots];
+      getAlgorithm(policy).add(account.slots, { at: now, cost }, policy, now);
+      notePrepaid(account, now);
+    }
+  }
+}
+
 /**
  * Overage stays in the counter, so it takes the quota that a higher plan or a cancelled reservation frees. It must not be
  * billed as well.
  */
 export function coverOverage(account: Account, now: EpochMs): void {
+  coverLeftOverage(account, now);
   const counted = findCounted(account, now);
   if (counted === undefined || !ALGORITHMS[account.policy.algorithm].hasFixedWindows) {
     return;
   }
 
-  const covered = getOwnLimit({ ...account, topUp: undefined }) + (account.topUp?.spent ?? 0);
-  const excess = Math.max(0, countClaimedQuota(account, now) - covered);
+  const excess = Math.max(0, -countFreeQuota(account, now));
   if (excess < counted.amount) {
     lowerOverage(account, counted, counted.amount - excess);
   }

@@ -17,7 +17,7 @@ import {
   type CommandOutcome,
   commitChange,
   getBanEffect,
-  getRefundLimit,
+  getStatedLimit,
   keepLimitAndAnchor,
   replyUnchanged,
   type StateBeforeChange,
@@ -86,7 +86,7 @@ const createAdjustmentRetry =
 export const retryAdjustment: RetryHandler = createAdjustmentRetry((account) => account);
 
 export const retryRefund: RetryHandler = createAdjustmentRetry((account, command, now) =>
-  viewAccount(account, getRefundLimit(account, command), now),
+  viewAccount(account, getStatedLimit(account, command), now),
 );
 
 export const retryCharge: RetryHandler = (account, command, isDuplicate, now) => {

@@ -12,7 +12,7 @@ import type { EndedSlot, ExpiredSlot, QueueSlot } from "../queue/slot-queue.ts";
 import { getAlgorithm } from "../quota/algorithms.ts";
 import { addLateUsage } from "../quota/period-quota.ts";
 import { appendLots, deposit, listWithdrawn, splitLots, sumLots, withdraw } from "./balance.ts";
-import { chargeCredits, getPrice, measure, replacePeriod } from "./credits.ts";
+import { addCredits, chargeCredits, getPrice, measure, replacePeriod } from "./credits.ts";
 import { contains, getOwnShare, getOwnUsage } from "./holds.ts";
 import type { CreditPeriod, Credits } from "./state.ts";
 
@@ -99,10 +99,10 @@ export function settleHolds(account: Account, ended: readonly EndedSlot[], now: 
 }
 
 function settleHold(account: Account, { slot, cost, at }: EndedSlot, now: EpochMs): EpochMs {
-  const credits = account.credits as Credits;
   const price = Math.max(0, cost - getOwnShare(slot));
   const [spent, unused] = splitLots(slot.credits ?? [], price);
-  account.credits = { ...credits, ...deposit(credits, unused, now) };
+  const credits = addCredits(account.credits as Credits, unused, now);
+  account.credits = credits;
   // If plans have different windows, a longer one has to count the cost even after a shorter one has ended.
   const { policy } = account;
   const current = credits.periods.at(-1);

@@ -10,7 +10,7 @@ export const BILLING_MUTANTS: readonly Mutant[] = [
       edit(
         "owner/commands/handlers.ts",
         "const triggers = isRefund(",
-        "applyAdjustment(account, action, now);\n  const triggers = isRefund(",
+        "applyAdjustment(account, action, command.rule, now);\n  const triggers = isRefund(",
       ),
     ],
     caughtBy: ["adjustments", "own-limit", "limit-no-false-rejections"],

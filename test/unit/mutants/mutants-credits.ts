@@ -97,7 +97,7 @@ export const CREDIT_MUTANTS: readonly Mutant[] = [
   createMutant(
     "a refund returns no credits",
     1,
-    editCredits("refunded, refunded - overage, now", "refunded, 0, now"),
+    editCredits("refunded, creditsMax, now", "refunded, 0, now"),
   ),
   createMutant(
     "a refund returns credits that have expired",

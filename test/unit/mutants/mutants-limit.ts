@@ -7,7 +7,7 @@ const WITH_COMMANDS = { limits: "only", faults: ["command"] } as const;
 const WITH_CHANGES = { ...NO_FAULTS, changes: "all" } as const;
 
 const SPENDABLE = "isWithinLimit(this.leaseLimit, this.#blocks.getLimit(now))";
-const APPLY = "  changeLimit(account, { ...changes, policy: keepWindow(policy, account.policy) }, now);";
+const APPLY = "  apply(account, { ...changes, policy: keepWindow(policy, account.policy) }, now);";
 
 export const LIMIT_MUTANTS: readonly Mutant[] = [
   {

@@ -12,7 +12,7 @@ const rules: Rules = {
   jobs: { limit: 1, algorithm: "concurrent", hold_max: "1h" },
 };
 
-const { at, advance, getSite } = deployForEachTest({
+const { at, advance, getSite, deployEmpty } = deployForEachTest({
   rules,
   env: { COUNT_TOKEN, COUNT_TOKEN_RULES: "requests" },
 });
@@ -245,3 +245,26 @@ it("COUNT_TOKEN can neither reserve nor settle under a rule that it must not use
   expect((await api("settle", { receipt, cost: 0 }, init)).status).toBe(403);
   expect(await getRemaining()).toEqual([4, 600]);
 });
+
+it.each(["budget", "workspace"])(
+  "an exhausted user causes no rejection under the shared rule %s",
+  async (shared) => {
+    await deployEmpty({
+      rules: {
+        user: { match: false, limit: 5, window: "day" },
+        [shared]: { match: false, limit: 1_000, window: "day" },
+      },
+    });
+    const reserve = (user: string) => code("reserveAll", { user, [shared]: { key: "all", cost: 600 } });
+    await code("limit", "user", "eve", { cost: 5 });
+
+    for (let index = 0; index < 8; index += 1) {
+      await advance(2 * SECOND);
+      const doomed = reserve("eve");
+      await advance(5);
+      const { success, receipt } = await reserve(`user-${index}`);
+      expect([success, (await doomed).success]).toEqual([true, false]);
+      await code("settle", receipt, 0);
+    }
+  },
+);

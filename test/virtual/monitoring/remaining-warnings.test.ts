@@ -1,4 +1,4 @@
-/** Each level of `warn_remaining` is sent once, and again only after new quota has put the customer above it. */
+/** Each level of `warn_remaining` is sent once, and again only after a purchase, or after new quota has put the customer above it. */
 import { beforeEach, describe, expect, it } from "vitest";
 import type { QuotaWarning } from "../../../presets/library.ts";
 import { DAY, HOUR, MINUTE, SECOND } from "../support/deployment.ts";
@@ -82,7 +82,7 @@ it("counts the plan's quota and credits together", async () => {
   expect(await takeWarnings()).toEqual([99]);
 });
 
-it("warns about a prepaid balance once, until a purchase puts it above the level", async () => {
+it("warns about a prepaid balance once for each purchase, when it has fallen since", async () => {
   const plan = "prepaid";
   await buy(1_000, { plan });
   await spend(850, plan);
@@ -94,11 +94,57 @@ it("warns about a prepaid balance once, until a purchase puts it above the level
   await advance(31 * DAY);
   await spend(10, plan);
   await buy(30, { plan });
-  await spend(10, plan);
+  await code("peek", "api", "acme");
   expect(await takeWarnings()).toEqual([]);
-  await buy(11, { plan });
-  await spend(1, plan);
-  expect(await takeWarnings()).toEqual([100]);
+  await spend(10, plan);
+  await spend(10, plan);
+  expect(await takeWarnings()).toEqual([90]);
+});
+
+it.each([
+  ["that one more purchase would pay for", 700, [600]],
+  ["above the last purchase", 1_001, []],
+])("a rejected cost %s", async (_, cost, expected) => {
+  await buy(1_000, { plan: "prepaid" });
+  await spend(400, "prepaid");
+  await spend(cost, "prepaid");
+  expect(await takeWarnings()).toEqual(expected);
+  await spend(cost, "prepaid");
+  await spend(550, "prepaid");
+  expect(await takeWarnings()).toEqual(expected.length > 0 ? [] : [50]);
+});
+
+it("a top-up causes no loop of purchases beside requests under a limit of 0", async () => {
+  await buy(10, { plan: "prepaid" });
+  await spend(1, "prepaid");
+  expect(await takeWarnings()).toEqual([9]);
+  await code("topUp", "api", "acme", 500, { plan: "pro" });
+  await spend(1, "prepaid");
+  expect(await takeWarnings()).toEqual([]);
+});
+
+it("a set count does not silence the warning that a small purchase has rearmed", async () => {
+  await buy(80, { plan: "prepaid" });
+  await code("setCount", "api", "acme", 0, { plan: "prepaid" });
+  expect(await takeWarnings()).toEqual([]);
+  await spend(1, "prepaid");
+  expect(await takeWarnings()).toEqual([79]);
+});
+
+it("a small first purchase is warned about after it has followed the customer's requests", async () => {
+  await deployEmpty({
+    rules: { api: { limit: 0, window: "month", key: ["header:x-api-key"], warn_remaining: 100 } },
+  });
+  await buy(80);
+  expect(await spend(1)).toMatchObject({ credits: 79 });
+  expect(await takeWarnings()).toEqual([79]);
+});
+
+it("a plan whose whole quota is below the level does not use it up for other plans", async () => {
+  await spend(1, "pro");
+  await spend(1, "small");
+  await spend(948);
+  expect(await takeWarnings()).toEqual([50]);
 });
 
 it.each(["prepaid", "small"])(
@@ -158,16 +204,19 @@ it.each([
   }
 });
 
-it("warns after a downgrade, and not again after the return to the earlier plan", async () => {
+it("warns after a downgrade, and once more under the higher plan", async () => {
   await spend(950, "pro");
   await spend(1);
   expect(await takeWarnings()).toEqual([49]);
   await spend(1, "pro");
   await spend(1_000, "pro");
+  expect(await takeWarnings()).toEqual([48]);
+  await spend(1);
+  await spend(1, "pro");
   expect(await takeWarnings()).toEqual([]);
 });
 
-it("a higher plan sends its own levels, but none that a lower plan has sent", async () => {
+it("a higher plan sends all levels that it was above", async () => {
   await deployRule({ warn_remaining: [100, 10] });
   await spend(1, "pro");
   await spend(44, "small");
@@ -175,8 +224,25 @@ it("a higher plan sends its own levels, but none that a lower plan has sent", as
 
   await spend(1_950, "pro");
   await advance(MINUTE);
-  expect(warnings.map(({ level }) => level)).toEqual([100]);
+  expect(warnings.map(({ level }) => level)).toEqual([100, 10]);
 });
+
+it.each([
+  ["a trial that never refills", "forever", "trial", undefined, 31 * DAY],
+  ["a monthly plan", "day", undefined, "trial", DAY],
+])(
+  "a warning under %s does not silence a plan with a shorter window",
+  async (_, window, first, next, pauseMs) => {
+    await deployRule({ limits: { trial: { limit: 1_000, window } }, warn_at: 0.8 });
+    await spend(1_000, first);
+    expect(await takeWarnings()).toHaveLength(2);
+    for (let period = 0; period < 2; period += 1) {
+      await advance(pauseMs);
+      await spend(1_000, next);
+      expect(await takeWarnings()).toHaveLength(2);
+    }
+  },
+);
 
 it("counts reserved quota as left until it is settled", async () => {
   const first = await code("reserve", "api", "acme", { cost: 1_000 });

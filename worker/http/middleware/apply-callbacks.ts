@@ -12,7 +12,7 @@ import { getConfiguredName, type Rule } from "../../../shared/rules/rule.ts";
 import type { RuleSet } from "../../../shared/rules/rule-set.ts";
 import type { Limiter } from "../../engine/limiter.ts";
 import { getHandles, type RuleHandle } from "../../engine/rule-handle.ts";
-import { filterByName, findPlanRule } from "../../operations/rule-names.ts";
+import { filterByName, findPlanRule, findRuleForLimit } from "../../operations/rule-names.ts";
 import { REFUSE } from "../small-body.ts";
 import { type CallbackResults, COST_FAILED, type RequestCallbacks } from "./callbacks.ts";
 import { andThen, settleAll } from "./maybe-promise.ts";
@@ -133,7 +133,7 @@ function supplyValues(scope: RequestScope, matched: number, results: CallbackRes
   const keepsPlan = results.unknown === "plan" && rule.plan !== undefined;
   const index = keepsPlan
     ? limiter.clients.findLastPlan(matched, key ? formatCustomKey(key) : parsedRequest.getKey(matched))
-    : findPlanIndex(limiter, matched, results.limit);
+    : findPlanIndex(limiter, matched, results);
   const limit = keepsPlan ? "stored" : getRequestLimit(results, parsedRequest.isPreflight);
 
   parsedRequest.supply(index, {
@@ -170,15 +170,16 @@ function addRefusal(
   return cost === COST_FAILED && !request.isLifted(index) ? set.withUnknownCost(index) : set;
 }
 
-/**
- * Returns the index of the plan that `limit` selects. A numeric limit uses the rule for clients without a
- * plan.
- */
-function findPlanIndex(limiter: Limiter, index: number, limit: CallbackResults["limit"]): number {
-  const { plan, name } = limiter.rules[index] as Rule;
-  if (plan === undefined || limit === undefined || limit === null) {
+/** Returns the index of the plan that the callbacks select. */
+function findPlanIndex(limiter: Limiter, index: number, { limit, plan }: CallbackResults): number {
+  const rule = limiter.rules[index] as Rule;
+  if (rule.plan === undefined || limit === undefined || limit === null) {
     return index;
   }
-  const variants = filterByName(getHandles(limiter), name) as [RuleHandle, ...RuleHandle[]];
-  return (typeof limit === "string" ? findPlanRule(variants, limit) : variants[0]).index;
+
+  const handles = getHandles(limiter);
+  const variants = filterByName(handles, rule.name) as [RuleHandle, ...RuleHandle[]];
+  const findPlan = (): RuleHandle =>
+    plan == null ? (handles[index] as RuleHandle) : findPlanRule(variants, plan);
+  return (typeof limit === "string" ? findPlan() : findRuleForLimit(variants, findPlan)).index;
 }

@@ -42,6 +42,8 @@ export interface CallbackResults {
    * or was not called, and the client keeps its current limit.
    */
   readonly limit?: number | string | null | undefined;
+  /** The plan, even if `limit` is a number. */
+  readonly plan?: string | null | undefined;
   /** What a failed callback has left unknown. The client keeps its last value. */
   readonly unknown?: "plan" | "limit" | undefined;
   readonly cost?: CostResult;
@@ -258,10 +260,13 @@ export class RequestCallbacks {
       if (key != null) {
         this.plan.onKey(rule);
       }
+      // A limit from code needs the plan only for its window.
+      const isPlanUnknown = (rule.windows ? plan : (limit ?? plan)) === undefined;
       return {
         key: typeof key === "number" ? String(key) : (key ?? undefined),
         limit: limit ?? plan,
-        unknown: (limit ?? plan) === undefined ? "plan" : limit === undefined ? "limit" : undefined,
+        plan,
+        unknown: isPlanUnknown ? "plan" : limit === undefined ? "limit" : undefined,
         cost,
         calendar: this.#checkAnchor(anchor, rule),
       };

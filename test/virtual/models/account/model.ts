@@ -21,7 +21,7 @@ import {
 import {
   type Change,
   createRemainingWarnings,
-  openWarningsBefore,
+  endWarningPeriods,
   predictRemainingWarnings,
   type RemainingWarnings,
 } from "./remaining-warnings.ts";
@@ -36,6 +36,9 @@ function assume(condition: boolean): asserts condition {
 
 /** One number for each credit: the time at which it expires. */
 type Credits = number[];
+
+/** Stands for a unit of a negative balance, until a credit pays for it. */
+const OWED = Number.MAX_VALUE;
 
 interface Period extends Span {
   start: number;
@@ -55,6 +58,8 @@ interface Period extends Span {
   overage: number;
   /** The overage from before a reset or an edit, which the counter no longer has. */
   clearedOverage: number;
+  /** The time of the last reset, and the units of `clearedOverage` and of `paid` from before it. */
+  forgiven?: { readonly at: number; overage: number; credits: number };
   /** The levels of the warnings so far, or `undefined` if that is unspecified. */
   warned: number[] | undefined;
   /** The credits that the period has spent, in that order. */
@@ -85,6 +90,9 @@ interface Reservation {
   isExpired: boolean;
   /** What purchases have paid for it when it expired. */
   prepaid: number;
+  /** For each credit that its expiry has spent, and for each that was spent while it held quota: the quota at that time. */
+  spent: number[];
+  spentBeside: number[];
   /** True if refunds have emptied the counter since it expired. */
   isRefunded?: true;
 }
@@ -114,12 +122,12 @@ export interface Account {
   log: number[];
   /** Before this time, no plan had its own window. */
   logSince: number;
+  /** The overage of the windows that the customer has left, which is a part of the period's `clearedOverage`. */
+  leftOverage: (Span & { amount: number; readonly period: Period })[];
   /** From this time on, it is open which window's credits or overage a refund reaches. */
   refundsUntil: number;
   /** Until this time, a warning from another window may prevent one. */
   warnedElsewhereUntil: number;
-  /** The ends of the windows that the customer has left. Each may rearm `warn_remaining`. */
-  leftEnds: number[];
   remainingWarnings: RemainingWarnings;
   /** Under a sliding window, the time at which each unit of the counter expires. */
   expiries: number[];
@@ -157,12 +165,6 @@ export interface Account {
 /** Returns the anchor of a calendar window, or the end of any window that is aligned by the key. */
 export type GetOrigin = (version: Version) => number | undefined;
 
-/** The figures of `warn_remaining`. */
-interface Left {
-  readonly left: number;
-  readonly quota: number;
-}
-
 type Expectation = Record<string, unknown>;
 type StepOf<Kind> = Step & { readonly kind: Kind };
 
@@ -190,9 +192,9 @@ export const createAccount = (version: Version, now: number): Account => ({
   switchedAt: 0,
   log: [],
   logSince: 0,
+  leftOverage: [],
   refundsUntil: Number.POSITIVE_INFINITY,
   warnedElsewhereUntil: 0,
-  leftEnds: [],
   remainingWarnings: createRemainingWarnings(),
   expiries: [],
   debt: 0,
@@ -224,7 +226,7 @@ export class Model {
   readonly #account: Account;
   readonly #getOrigin: GetOrigin;
   /** What was left for `warn_remaining` before the step, under its plan. */
-  #before: Left | undefined;
+  #before: number | undefined;
 
   constructor(account: Account, getOrigin: GetOrigin) {
     this.#account = account;
@@ -275,7 +277,7 @@ export class Model {
   }
 
   /** Returns the quota and the credits that are left or reserved, unless that is unspecified. */
-  #measureLeft(): Left | undefined {
+  #measureLeft(): number | undefined {
     const { planLimit, override, debt, version } = this.#account;
     const isPlain = this.#isSure && debt === 0 && this.#open.every(({ period }) => period === this.#period);
     if (!isPlain || (planLimit ?? override) === undefined || override?.limit === 0) {
@@ -283,52 +285,75 @@ export class Model {
     }
     const { used, limit } = this.#measure();
     const quota = isSliding(version) ? this.#getQuota() : limit;
-    const left = Math.max(0, quota - used);
-    const { count, own } = this.#period;
-    return { left, quota: left === 0 && this.#getLimit() === 0 ? count - own : quota };
+    return Math.max(0, quota - used);
+  }
+
+  #getWarningEffect(step: Step): Change["effect"] {
+    switch (step.kind) {
+      case "buy":
+        return step.amount > 0 ? "credits" : "none";
+      case "topUp":
+        return this.#buysCredits(step) ? "credits" : this.#getLimit() > 0 ? "top-up" : "none";
+      case "reset":
+        return "rearms";
+      case "override":
+      case "removeOverride":
+        return "override";
+      default:
+        return step.kind === "peek" ? "looks" : "none";
+    }
   }
 
   #warnRemaining(step: Step, { success, served, duplicate }: Expectation): Expectation {
-    const { remainingWarnings, now, version, planLimit: limit } = this.#account;
-    const effects: Partial<Record<Step["kind"], Change["effect"]>> = {
-      buy: step.kind === "buy" && step.amount < 0 ? "lowers" : "rearms",
-      topUp: "rearms",
-      reset: "rearms",
-      override: "if-raised",
-      removeOverride: "if-raised",
-    };
+    const { remainingWarnings, now, version, planLimit, override, window } = this.#account;
     if (step.kind === "forget") {
       return {};
     }
-    const hasUnknownPeriods = this.#period.isCut || isSliding(version);
-    if (hasUnknownPeriods) {
-      openWarningsBefore(
-        remainingWarnings,
-        isSliding(version) ? now - LENGTHS_MS[version.shape.window] : now,
-      );
-    }
 
-    const statesPlan = step.kind !== "peek" && step.kind !== "refund" && !duplicate;
-    const expected = predictRemainingWarnings(remainingWarnings, {
+    // After an edit, it is open where a period ends. Under a sliding window, it ends one window after a warning.
+    const { isCut, topUp } = this.#period;
+    const lengthMs = LENGTHS_MS[version.shape.window];
+    const end = isSliding(version) ? now + lengthMs : isCut ? now : this.#period.end;
+    const ends = listWindows(version.shape).map((one) => this.#getWindow(version, now, one).end);
+    const lastEnd = isSliding(version) ? end + MINUTE : Math.max(this.#period.end, ...ends);
+    const limit = (planLimit ?? override) === undefined ? undefined : this.#getLimit();
+
+    const isRejected =
+      step.kind !== "peek" && "cost" in step && step.kind !== "refund" && (success === false || served === 0);
+    return predictRemainingWarnings(remainingWarnings, {
       now,
-      limit,
-      stated: statesPlan ? this.#readLimit(step as Terms) : undefined,
-      before: this.#before?.left,
-      after: this.#measureLeft()?.left,
-      quota: this.#before?.quota,
-      effect: (!duplicate && effects[step.kind]) || "none",
-      reachesOwner: step.kind === "peek" || (success !== false && served !== 0),
+      plan: limit === undefined ? undefined : { limit, window, end },
+      lastEnd,
+      before: this.#before,
+      after: this.#measureLeft(),
+      effect: duplicate ? "looks" : this.#getWarningEffect(step),
+      amount: "amount" in step ? step.amount : step.kind === "burst" ? 1 : "cost" in step ? step.cost : 0,
+      isRejected,
       isBurst: step.kind === "burst",
-      hasPlanWindows: this.#hasPlanWindows,
+      hasPurchases: this.#hasCredits || topUp > 0,
+      highestLimit: planLimit === undefined ? undefined : Math.max(planLimit, limit ?? 0),
     });
-    if (hasUnknownPeriods) {
-      remainingWarnings.highest = Math.min(remainingWarnings.highest, limit ?? 0);
+  }
+
+  /** The plan's free quota pays the overage of a running period that its window contains. */
+  #coverLeftOverage(): void {
+    const { leftOverage, version, now, invoice } = this.#account;
+    for (const left of leftOverage.filter(({ amount, end }) => amount > 0 && end > now)) {
+      if (this.#getWindow(version, now).start > left.start) {
+        continue;
+      }
+      const free = this.#getLimit() + this.#period.spentTopUp - this.#getOwnUsage(this.#period);
+      const covered = Math.max(0, Math.min(left.amount, free));
+      left.amount -= covered;
+      left.period.clearedOverage -= covered;
+      invoice.overage -= covered;
+      this.#count(this.#period, covered, []);
     }
-    return expected;
   }
 
   /** A higher plan, or quota that a reservation has left, pays for overage. */
   #coverOverage(): void {
+    this.#coverLeftOverage();
     const period = this.#period;
     if (period.overage === 0 || isSliding(this.#account.version)) {
       return;
@@ -523,7 +548,7 @@ export class Model {
     assume(!this.#hasCredits || this.#open.every((open) => open.period === period && open.at >= start));
 
     this.#leaveWindow();
-    this.#blurWarnings(start, end);
+    this.#blurWarnings(end);
     this.#deposit(repeat(period.topUp - period.spentTopUp, period.end));
     const clearedOverage = period.clearedOverage + period.overage;
     if (period.paid.length > 0 && (period.paidAt as number) < start) {
@@ -533,6 +558,9 @@ export class Model {
     }
 
     const leftStart = period.windowStart ?? period.start;
+    if (period.overage > 0) {
+      account.leftOverage.push({ start: leftStart, end: period.end, amount: period.overage, period });
+    }
     if (period.overage > 0 && leftStart < start) {
       period.earlierOverage = { start: leftStart, amount: period.overage };
     }
@@ -550,26 +578,23 @@ export class Model {
   }
 
   /** Warnings are sent once in a period, and it is open how far that reaches into another window. */
-  #blurWarnings(start: number, end: number): void {
+  #blurWarnings(end: number): void {
     const account = this.#account;
     const isUnused = account.log.length === 0 && account.usage.length === 0 && !this.#hasCredits;
     if (!isUnused) {
       this.#forgetWarnings();
       account.warnedElsewhereUntil = Math.max(account.warnedElsewhereUntil, this.#period.end, end);
     }
-    if (!isUnused || account.remainingWarnings.period !== "new") {
-      openWarningsBefore(account.remainingWarnings, start);
-      account.leftEnds.push(this.#period.end, end);
-    }
   }
 
   /** Returns the account as a plan with this window would find it. */
-  #viewIn(planWindow: Window | undefined): Model {
-    if (planWindow === this.#account.planWindow) {
+  #viewIn(planWindow: Window | undefined, planLimit: number): Model {
+    if (planWindow === this.#account.planWindow && this.#account.leftOverage.length === 0) {
       return this;
     }
-    const view = new Model({ ...structuredClone(this.#account), planWindow }, this.#getOrigin);
+    const view = new Model({ ...structuredClone(this.#account), planWindow, planLimit }, this.#getOrigin);
     view.#switchWindow();
+    view.#coverLeftOverage();
     return view;
   }
 
@@ -616,19 +641,25 @@ export class Model {
     return { ...credits, used, remaining: Math.max(0, this.#getRemaining(planLimit) - debt) };
   }
 
+  /** The credits that pay a negative balance keep their expiry time for a refund. */
   #deposit(credits: Credits): void {
     const account = this.#account;
-    const all = [...account.balance, ...credits.filter((until) => until > account.now)].sort((a, b) =>
-      a === b ? 0 : a - b,
-    );
-    account.balance = all.slice(account.owed);
-    account.owed = Math.max(0, account.owed - all.length);
+    const valid = credits.filter((until) => until > account.now && until !== OWED);
+    const all = [...account.balance, ...valid].sort((a, b) => (a === b ? 0 : a - b));
+    account.owed -= credits.filter((until) => until === OWED).length;
+
+    const payers = all.splice(0, account.owed);
+    account.balance = all;
+    account.owed -= payers.length;
+    for (const period of payers.length > 0 ? account.periods : []) {
+      period.paid = period.paid.map((until) => (until === OWED ? (payers.shift() ?? OWED) : until));
+    }
   }
 
   #withdraw(amount: number): Credits {
     const taken = this.#account.balance.splice(0, amount);
     this.#account.owed += amount - taken.length;
-    return [...taken, ...repeat(amount - taken.length, Number.POSITIVE_INFINITY)];
+    return [...taken, ...repeat(amount - taken.length, OWED)];
   }
 
   #count(period: Period, own: number, credits: Credits): void {
@@ -659,6 +690,9 @@ export class Model {
     const own = Math.min(cost, this.#getFreeQuota());
     const mayOwe = this.#hasCredits && this.#getLimit() === 0;
     const price = mayOwe ? cost - own : Math.min(cost - own, this.#spendable.length);
+    for (const { spentBeside } of price > 0 ? this.#account.reservations : []) {
+      spentBeside.push(...repeat(price, this.#getQuota()));
+    }
     this.#count(this.#period, own, this.#withdraw(price));
     return cost - own - price;
   }
@@ -668,6 +702,17 @@ export class Model {
     const account = this.#account;
     if (account.debt > 0) {
       assume(this.#isSure && this.#getLimit() >= account.debt && this.#open.length === 0);
+      account.debt = this.#pay(account.debt);
+    }
+  }
+
+  /** The quota of a new limit pays overage and a debt at once. */
+  #applyNewLimit(): void {
+    const account = this.#account;
+    this.#switchWindow();
+    this.#coverLeftOverage();
+    if (account.debt > 0 && this.#getLimit() > 0) {
+      assume(this.#isSure);
       account.debt = this.#pay(account.debt);
     }
   }
@@ -705,11 +750,6 @@ export class Model {
     while (this.#period.end <= now) {
       this.#startPeriod();
     }
-    if (account.leftEnds.some((end) => end <= now)) {
-      openWarningsBefore(account.remainingWarnings, now);
-      account.remainingWarnings.highest = 0;
-      account.leftEnds = account.leftEnds.filter((end) => end > now);
-    }
     const starts = listWindows(account.version.shape).map(
       (window) => this.#getWindow(account.version, now, window).start,
     );
@@ -742,13 +782,6 @@ export class Model {
     Object.assign(account, { debt: 0, planLimit: undefined, requestLimit });
     if (window.start < account.warnedElsewhereUntil) {
       this.#period.warned = undefined;
-      account.remainingWarnings = {
-        ...createRemainingWarnings(),
-        mayBeHighest: Number.POSITIVE_INFINITY,
-        period: "used",
-      };
-    } else {
-      account.remainingWarnings.period = "new";
     }
   }
 
@@ -822,11 +855,7 @@ export class Model {
     });
     account.periods.push({ ...createPeriod({ start: now, end: window.end }), editedStart: window.start });
     account.requestLimit = null;
-    account.remainingWarnings = {
-      ...createRemainingWarnings(),
-      mayBeHighest: Number.POSITIVE_INFINITY,
-      period: "idle",
-    };
+    endWarningPeriods(account.remainingWarnings, now);
     account.purchase = unspent > 0 || isSliding(deployed) ? undefined : account.purchase;
     account.reservations = this.#open;
     Object.assign(account, { version: deployed, log: [], expiries: [], debt: 0, planLimit: undefined });
@@ -860,8 +889,13 @@ export class Model {
       case "reset":
         assume(this.#open.length === 0);
         this.#period.clearedOverage += this.#period.overage;
+        this.#period.forgiven = {
+          at: account.now,
+          overage: this.#period.clearedOverage,
+          credits: this.#period.paid.length,
+        };
         Object.assign(this.#period, { count: 0, own: 0, spentTopUp: 0, overage: 0 });
-        Object.assign(account, { log: [], expiries: [], debt: 0, reservations: [] });
+        Object.assign(account, { log: [], expiries: [], debt: 0, reservations: [], leftOverage: [] });
         break;
       case "block":
         account.bannedUntil = Math.max(account.bannedUntil, getEnd(step.seconds));
@@ -886,7 +920,7 @@ export class Model {
         account.override = undefined;
         break;
     }
-    this.#switchWindow();
+    this.#applyNewLimit();
     return {};
   }
 
@@ -904,7 +938,7 @@ export class Model {
       const window = readWindow(terms, account.version.shape);
       assume(account.debt === 0 || window === account.planWindow);
       account.planWindow = window;
-      this.#switchWindow();
+      this.#applyNewLimit();
     }
     this.#before = this.#measureLeft();
   }
@@ -969,23 +1003,22 @@ export class Model {
     this.#assumeAnchor(step);
     const window =
       this.#readLimit(step) === undefined ? account.requestWindow : readWindow(step, account.version.shape);
-    const view = this.#viewIn(window);
+    const view = this.#viewIn(window, planLimit);
     if (step.kind === "peek") {
       const success = this.#isSure && { success: view.#getRemaining(planLimit) > 0 };
       return { ...view.#describe(planLimit), ...success, ...(this.#isBanned && { success: false }) };
     }
 
     assume(this.#isSure);
-    // A larger plan could use quota that a debt already claims.
-    assume(account.debt === 0 || view.#getRemaining(planLimit) === 0);
-    if (step.cost > view.#getRemaining(planLimit)) {
+    if (step.cost > view.#getRemaining(planLimit) - account.debt) {
       // An isolate may reject a request from memory, so that the owner never learns its plan.
+      assume(account.debt === 0 || view.#getRemaining(planLimit) === 0);
       const isSamePlan = planLimit === account.planLimit;
       assume(isSamePlan || this.#period.topUp === 0 || this.#open.length === 0);
       if (view !== this) {
         const { topUp, paid, overage } = this.#period;
         assume(topUp + paid.length + overage + this.#open.length === 0 && account.override === undefined);
-        this.#blurWarnings(view.#getWindow(account.version, account.now).start, view.#period.end);
+        this.#blurWarnings(view.#period.end);
       }
       account.planLimit = isSamePlan ? planLimit : undefined;
       account.requestLimit = planLimit === account.requestLimit ? planLimit : null;
@@ -1010,6 +1043,8 @@ export class Model {
         period: this.#period,
         isExpired: false,
         prepaid: 0,
+        spent: [],
+        spentBeside: [],
       });
     } else {
       this.#pay(step.cost);
@@ -1031,7 +1066,7 @@ export class Model {
     const isEdited = period === this.#account.periods.at(-2) && this.#period.editedStart !== undefined;
     const renewed = isEdited && credits.length > 0 ? this.#getQuota(planLimit ?? reservation.limit) : 0;
     const price = Math.max(0, cost - Math.max(renewed, reservation.cost - credits.length + free));
-    Object.assign(reservation, { isExpired: true, period });
+    Object.assign(reservation, { isExpired: true, period, spent: repeat(price, reservation.limit) });
     this.#count(period, cost - price, credits.slice(0, price));
     this.#deposit(credits.slice(price));
   }
@@ -1052,17 +1087,13 @@ export class Model {
       assume(!this.#hasPlanWindows || reservation.at > Math.max(account.switchedAt, today.start));
       assume(!reservation.isRefunded || period.paid.length === 0);
       assume(period.overage === 0 && (period === this.#period || period.topUp === 0));
-      const { prepaid } = account.invoice;
-      // Credits from before a reset or another window stay spent.
-      const returnable =
-        period === this.#period ? Math.max(reservation.credits.length, period.count - period.own) : Infinity;
+      const returnable = period === this.#period ? this.#countReturning(reservation, unused) : Infinity;
       const kept = period.paid.splice(0, Math.max(0, period.paid.length - returnable));
       // A refund takes the newest usage, so it may have cancelled a part of the reservation's cost.
       const counted = this.#hasPlanWindows ? account.log.filter((at) => at >= today.start).length : unused;
       this.#lower(period, reservation.isRefunded ? 0 : Math.min(unused, counted));
       period.paid.unshift(...kept);
-      const returned = prepaid - account.invoice.prepaid;
-      account.invoice.prepaid += Math.min(reservation.prepaid, cost + returned);
+      account.invoice.prepaid += reservation.prepaid;
     } else {
       assume(!isSliding(account.version) || cost === 0);
       assume(period === this.#period || period.topUp === 0 || !this.#hasCredits);
@@ -1081,39 +1112,71 @@ export class Model {
     }
   }
 
-  /** Cancels the period's overage, and then returns its credits, its top-ups and its quota. Returns what has been undone. */
+  /**
+   * A late settlement returns the reservation's unused credits. Free quota then replaces its other credits, and those that were
+   * spent while it held quota. Each is judged by the limit under which it was spent.
+   */
+  #countReturning({ spent, spentBeside, period }: Reservation, unused: number): number {
+    const own = Math.min(unused, spent.length);
+    const usage = this.#getOwnUsage(period) - (unused - own);
+    const replaced = [...spent.slice(own), ...spentBeside].reduce(
+      (count, quota) => count + Number(usage + count < quota),
+      0,
+    );
+    return own + Math.min(replaced, Math.max(0, period.count - period.own - own));
+  }
+
+  /**
+   * Undoes each unit once: the period's overage, its credits, its top-ups and then its quota. Usage from before a reset follows,
+   * unless the charge is from then. Returns what has been undone.
+   */
   #lower(period: Period, cost: number, cancelsOverage = false, chargedAt = this.#account.now): number {
     const { invoice, log, now } = this.#account;
     const { count, own } = period;
     const isRefundable = now < (period.windowEnd ?? period.end) + 90 * DAY;
     const counted = cancelsOverage && isRefundable ? Math.min(cost, period.overage) : 0;
-    const cleared = cancelsOverage && isRefundable ? Math.min(cost - counted, period.clearedOverage) : 0;
+    const { forgiven } = period;
+    const last =
+      cancelsOverage && period === this.#period && forgiven && chargedAt > forgiven.at
+        ? forgiven
+        : { overage: 0, credits: 0 };
+    const since = period.clearedOverage - last.overage + period.paid.length - last.credits + own;
+    const beyond = Math.max(0, cost - since);
+    const clearedMax = period.clearedOverage - Math.max(0, last.overage - beyond);
+    const cleared = cancelsOverage && isRefundable ? Math.min(cost - counted, clearedMax) : 0;
     period.overage -= counted;
     period.clearedOverage -= cleared;
     invoice.overage -= counted + cleared;
+    let cancelled = cleared;
+    for (const left of this.#account.leftOverage.filter((one) => one.period === period).reverse()) {
+      const amount = Math.min(left.amount, cancelled);
+      left.amount -= amount;
+      cancelled -= amount;
+    }
 
-    const rest = cost - counted - cleared;
-    const returned = isRefundable ? period.paid.splice(Math.max(0, period.paid.length - rest)) : [];
+    const creditsMax = period.paid.length - Math.max(0, last.credits - Math.max(0, beyond - last.overage));
+    const rest = Math.min(cost - counted - cleared, creditsMax);
+    const returned = isRefundable ? period.paid.splice(period.paid.length - rest) : [];
+    if (forgiven !== undefined && cancelsOverage) {
+      forgiven.overage = Math.min(forgiven.overage, period.clearedOverage);
+      forgiven.credits = Math.min(forgiven.credits, period.paid.length);
+    }
     this.#deposit(returned);
     this.#spendCredits(-returned.length);
-    // The counter does not have the usage that was paid for in a window that the customer has left.
-    const uncounted = this.#hasPlanWindows ? cleared : 0;
-    const unlogged = this.#hasPlanWindows ? Math.max(0, returned.length - (count - own)) : 0;
-    period.count = Math.max(0, count - (cost - uncounted - unlogged));
-    period.own = Math.max(0, Math.min(period.count, own - (cost - uncounted - returned.length)));
+    // The counter does not have the usage from before a reset, or what was paid for in a window that the customer has left.
+    const unlogged = Math.max(0, returned.length - (count - own));
+    period.count = Math.max(0, count - (cost - cleared - unlogged));
+    period.own = Math.max(0, Math.min(period.count, own - (cost - cleared - returned.length)));
     if (period !== this.#period) {
       return counted + cleared + returned.length;
     }
-    assume(!this.#hasPlanWindows || cost - uncounted - unlogged <= count || log.length === count);
+    assume(!this.#hasPlanWindows || cost - cleared - unlogged <= count || log.length === count);
     this.#unlogCharge(count - period.count, chargedAt);
 
     const toTopUp = Math.min(period.spentTopUp, Math.max(0, own - period.own - counted));
     period.spentTopUp -= toTopUp;
     invoice.prepaid -= toTopUp;
-    return Math.max(
-      count - period.count + uncounted + unlogged,
-      counted + cleared + returned.length + toTopUp,
-    );
+    return Math.max(count - period.count + cleared + unlogged, counted + cleared + returned.length + toTopUp);
   }
 
   /** A refund with the time of its charge counts up to that period's usage, even if it undoes nothing. */
@@ -1251,7 +1314,7 @@ export class Model {
         this.#payDebt();
       }
       const limit = this.#readLimit(step);
-      const view = limit === undefined ? this : this.#viewIn(readWindow(step, account.version.shape));
+      const view = limit === undefined ? this : this.#viewIn(readWindow(step, account.version.shape), limit);
       return { ...view.#describe(limit), duplicate: false };
     }
 

@@ -1,111 +1,167 @@
 /**
- * What the manual promises for `warn_remaining`. A level is `armed` if it must be announced when the customer falls to it,
- * `sent` if it must not, and `open` while the model cannot know what the owner has seen.
+ * What the manual promises for `warn_remaining`. A level is sent when the customer is at it, unless a record covers it. The
+ * model cannot know all that the owner has seen, so beside its own records, it notes that there may be others.
  */
-import { REMAINING_LEVELS, RULE } from "./program.ts";
+import { REMAINING_LEVELS } from "./program.ts";
 
-type State =
-  /** An upgrade arms a level only for limits from `from` on. */
-  | { readonly is: "armed"; readonly from: number }
-  | { readonly is: "sent"; readonly at: number }
-  | { readonly is: "open" };
+/** The limit and the window in force, and when that period ends. */
+export interface Plan {
+  readonly limit: number;
+  readonly window: string | undefined;
+  readonly end: number;
+}
+
+interface LevelState {
+  readonly level: number;
+  records: Plan[];
+  /** There may be other records. Those under a limit above 0 end by `othersEnd`. */
+  hasOthers: boolean;
+  othersEnd: number;
+}
 
 export interface RemainingWarnings {
-  states: State[];
-  /** The highest limit of a plan that the owner has seen in this period, and the highest that it may have seen. */
-  highest: number;
-  mayBeHighest: number;
-  /** `idle` after calls in a new period that have neither stated a plan nor lowered the quota. */
-  period: "new" | "idle" | "used";
+  readonly states: LevelState[];
+  /** The plan at the previous call. */
+  plan: Plan | undefined;
+  /** The amount of the last purchase, or 0. */
+  purchase: number;
+  /** What has been left since that purchase, until it falls. */
+  awaitsFall: number | "unknown" | false;
 }
 
 /** A figure is `undefined` if it is unspecified. */
 export interface Change {
   readonly now: number;
-  /** The limit of the customer's plan. */
-  readonly limit: number | undefined;
-  /** The limit that the call has stated. The owner may not have seen it. */
-  readonly stated: number | undefined;
+  readonly plan: Plan | undefined;
+  /** The latest time at which a period of any plan that runs now can end. */
+  readonly lastEnd: number;
   /** What is left under that plan, before and after the call. */
   readonly before: number | undefined;
   readonly after: number | undefined;
-  /** The whole quota before the call, with purchases. */
-  readonly quota: number | undefined;
-  /** A purchase or a reset `rearms` the levels. An override does so `if-raised`. */
-  readonly effect: "rearms" | "if-raised" | "lowers" | "none";
-  /** An isolate may reject a request from memory. */
-  readonly reachesOwner: boolean;
+  /** An override `rearms` only if it adds quota. */
+  readonly effect: "credits" | "top-up" | "rearms" | "override" | "looks" | "none";
+  /** The amount of a purchase, or the cost of a rejected request, which an isolate may reject from memory. */
+  readonly amount: number;
+  readonly isRejected: boolean;
   readonly isBurst: boolean;
-  /** A new period of one plan is then none for the lower ones. */
-  readonly hasPlanWindows: boolean;
+  /** True if the customer has credits or a top-up. */
+  readonly hasPurchases: boolean;
+  /** The higher of the limits of the plan and the override, if both are known. */
+  readonly highestLimit: number | undefined;
 }
-
-const OPEN = { is: "open" } as const;
 
 export const createRemainingWarnings = (): RemainingWarnings => ({
-  states: REMAINING_LEVELS.map(() => OPEN),
-  highest: 0,
-  mayBeHighest: RULE.limit,
-  period: "new",
+  states: REMAINING_LEVELS.map((level) => ({ level, records: [], hasOthers: false, othersEnd: 0 })),
+  plan: undefined,
+  purchase: 0,
+  awaitsFall: false,
 });
 
-function update(warnings: RemainingWarnings, getNext: (state: State, level: number) => State): void {
-  warnings.states = warnings.states.map((state, index) => getNext(state, REMAINING_LEVELS[index] as number));
+/** After an edit of the window or the algorithm, a new period begins. */
+export function endWarningPeriods(warnings: RemainingWarnings, now: number): void {
+  for (const state of warnings.states) {
+    state.records = state.records.map((record) => ({ ...record, end: Math.min(record.end, now) }));
+  }
 }
 
-/** Call this if a period may have begun at `since` that the model does not follow. */
-export function openWarningsBefore(warnings: RemainingWarnings, since: number): void {
-  update(warnings, (state) => (state.is === "sent" && state.at < since ? OPEN : state));
-  warnings.mayBeHighest = Number.POSITIVE_INFINITY;
+const isRunning = ({ limit, end }: Plan, now: number): boolean => limit === 0 || end > now;
+
+const covers = (record: Plan, { limit, window }: Plan): boolean =>
+  record.limit >= limit && (record.window === window || record.limit === 0);
+
+/** Call this if the owner may or may not have made a record. */
+function leaveOpen(state: LevelState, { now, lastEnd }: Change): void {
+  state.records = state.records.filter((record) => isRunning(record, now));
+  state.hasOthers = true;
+  state.othersEnd = Math.max(state.othersEnd, lastEnd);
 }
 
-function beginPeriod(
-  warnings: RemainingWarnings,
-  { limit, stated, before, effect, reachesOwner, hasPlanWindows }: Change,
-): void {
-  if (limit === undefined || before === undefined || !reachesOwner) {
-    update(warnings, () => OPEN);
-    warnings.highest = 0;
-    warnings.period = stated === undefined && ["none", "rearms"].includes(effect) ? "idle" : "used";
+function rearm(state: LevelState, change: Change): void {
+  const { before, after, effect } = change;
+  if (effect === "credits" || effect === "top-up") {
+    // A top-up is of no use under a limit of 0.
+    state.records = state.records.filter(({ limit }) => effect === "top-up" && limit === 0);
+    Object.assign(state, { hasOthers: effect === "top-up" && state.hasOthers, othersEnd: 0 });
     return;
   }
 
-  const isFirstCall = warnings.period === "new";
-  update(warnings, (state, level) => {
-    if (before > level) {
-      return { is: "armed", from: isFirstCall && !hasPlanWindows ? 0 : limit };
-    }
-    return isFirstCall && state.is === "sent" ? state : OPEN;
-  });
-  Object.assign(warnings, { highest: limit, period: "used" }, isFirstCall && { mayBeHighest: limit });
-}
-
-/** A higher plan than any in this period arms the levels below the new quota. A return to an earlier plan does not. */
-function upgrade(warnings: RemainingWarnings, { limit, stated, before, reachesOwner }: Change): void {
-  const to = limit ?? stated ?? 0;
-  const isSeen = limit !== undefined && before !== undefined && reachesOwner;
-  if (to > warnings.highest) {
-    const raised = isSeen && to > warnings.mayBeHighest ? ({ is: "armed", from: to } as const) : OPEN;
-    update(warnings, (state, level) =>
-      state.is === "armed" || (isSeen && before <= level) ? state : raised,
-    );
-    warnings.highest = isSeen ? to : warnings.highest;
-  }
-  warnings.mayBeHighest = Math.max(warnings.mayBeHighest, to);
-}
-
-function rearm(warnings: RemainingWarnings, { before, after, effect }: Change): void {
   const isKnown = after !== undefined && (effect === "rearms" || before !== undefined);
-  const isRaised = effect === "rearms" || !isKnown || after > (before as number);
-  update(warnings, (state, level) => {
-    if (!isRaised || (after !== undefined && after <= level)) {
-      return state;
-    }
-    if (isKnown) {
-      return { is: "armed", from: 0 };
-    }
-    return state.is === "armed" ? state : OPEN;
-  });
+  if (!isKnown) {
+    state.records = [];
+    leaveOpen(state, change);
+  } else if (after > state.level && (effect === "rearms" || after > (before as number))) {
+    Object.assign(state, { records: [], hasOthers: false, othersEnd: 0 });
+  }
+}
+
+/** Returns whether the level is sent, or `undefined` if that is unspecified. */
+function predict(warnings: RemainingWarnings, state: LevelState, change: Change): boolean | undefined {
+  const { now, plan, before, after, effect, amount, isRejected, hasPurchases, highestLimit } = change;
+  const { level, records } = state;
+  if (plan === undefined || after === undefined) {
+    leaveOpen(state, change);
+    return undefined;
+  }
+
+  const running = records.filter((record) => isRunning(record, now));
+  const hasEnded = running.length < records.length;
+  const isCovered = running.some((record) => covers(record, plan));
+  const needsPurchase =
+    isRejected && level === REMAINING_LEVELS[0] && amount > after && amount <= warnings.purchase;
+  // A call that only looks, or that an isolate has rejected, may not begin the period at the owner.
+  if (!isRejected && effect !== "looks") {
+    state.records = running;
+  } else if (hasEnded) {
+    leaveOpen(state, change);
+  }
+  if (isCovered || (after > level && !needsPurchase)) {
+    return false;
+  }
+
+  // A level above the whole quota is not meant for a customer without purchases.
+  const isMeant = hasPurchases || level < plan.limit;
+  if (!isMeant && warnings.purchase === 0 && (highestLimit ?? Infinity) <= level) {
+    return false;
+  }
+  if (!isMeant || isRejected || warnings.awaitsFall === "unknown") {
+    leaveOpen(state, change);
+    return undefined;
+  }
+  if (warnings.awaitsFall !== false) {
+    return false;
+  }
+
+  // A customer who is already at the level when a plan or a period begins inherits a record of it.
+  const wasAt = effect === "override" || (before ?? 0) <= level;
+  const isNewPlan = plan.limit !== warnings.plan?.limit || plan.window !== warnings.plan.window;
+  const isInherited = wasAt && (hasEnded || (isNewPlan && running.length > 0));
+  const mayBeCovered = state.hasOthers && (wasAt || plan.limit === 0 || state.othersEnd > now);
+  if (mayBeCovered || (isInherited && before === undefined)) {
+    leaveOpen(state, change);
+    return undefined;
+  }
+
+  state.records.push(plan);
+  if (plan.end <= now) {
+    leaveOpen(state, change);
+  }
+  return !isInherited;
+}
+
+/** A purchase rearms the levels, but they are sent only after the remaining quota falls, or a request is rejected. */
+function watchForFall(warnings: RemainingWarnings, { before, after, isRejected }: Change): void {
+  const { awaitsFall } = warnings;
+  if (awaitsFall === false) {
+    return;
+  }
+
+  const highest = Math.max(before ?? 0, awaitsFall === "unknown" ? 0 : awaitsFall);
+  if (after !== undefined && after < highest) {
+    warnings.awaitsFall = false;
+  } else {
+    const isKnown = after !== undefined && before !== undefined && awaitsFall !== "unknown" && !isRejected;
+    warnings.awaitsFall = isKnown ? after : "unknown";
+  }
 }
 
 /** Changes the state, and returns the warnings of each level for which they are specified. */
@@ -113,37 +169,24 @@ export function predictRemainingWarnings(
   warnings: RemainingWarnings,
   change: Change,
 ): Record<string, unknown> {
-  const { now, limit, after, quota, effect, reachesOwner, isBurst } = change;
-  if (warnings.period !== "used") {
-    beginPeriod(warnings, change);
-  }
-  upgrade(warnings, change);
-  if (effect === "rearms" || effect === "if-raised") {
-    rearm(warnings, change);
+  const { after, effect, amount, isBurst } = change;
+  const isPurchase = effect === "credits" || effect === "top-up";
+  if (isPurchase) {
+    Object.assign(warnings, { purchase: amount, awaitsFall: after ?? "unknown" });
+  } else {
+    watchForFall(warnings, change);
   }
 
   const expected: Record<string, unknown> = {};
-  const mayBeLowerPlan = (limit ?? 0) < warnings.mayBeHighest;
-  const predict = (state: State, level: number): State => {
-    if (state.is === "sent" || (after !== undefined && after > level)) {
-      expected[`left${level}`] = [];
-      return state;
+  for (const state of warnings.states) {
+    if (effect !== "none" && effect !== "looks") {
+      rearm(state, change);
     }
-    if (after === undefined || !reachesOwner) {
-      return OPEN;
+    const isSent = !isPurchase && predict(warnings, state, change);
+    if (isSent !== undefined) {
+      expected[`left${state.level}`] = isSent ? [isBurst || after] : [];
     }
-    // A level above the whole quota of a lower plan waits for the highest one.
-    if (mayBeLowerPlan && (quota ?? 0) <= level) {
-      const isLowerPlan = limit !== undefined && quota !== undefined && limit < warnings.highest;
-      Object.assign(expected, isLowerPlan && { [`left${level}`]: [] });
-      return isLowerPlan && state.is === "armed" ? { is: "armed", from: warnings.mayBeHighest } : OPEN;
-    }
-    if (state.is === "armed" && (limit ?? 0) >= state.from) {
-      expected[`left${level}`] = [isBurst || after];
-      return { is: "sent", at: now };
-    }
-    return mayBeLowerPlan ? OPEN : { is: "sent", at: 0 };
-  };
-  update(warnings, predict);
+  }
+  warnings.plan = change.plan;
   return expected;
 }

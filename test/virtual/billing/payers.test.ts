@@ -1,0 +1,171 @@
+/** Each unit is paid for once, and a refund or a settlement returns only what has paid for it. */
+import { describe, expect, it } from "vitest";
+import { send, worker } from "../support/busy-customer.ts";
+import { DAY, deploy, HOUR, MINUTE } from "../support/deployment.ts";
+
+const ANN = ["api", "ann"] as const;
+const LIMITS = { prepaid: 0, pro: 1_000, daily: { limit: 10, window: "day" } };
+const [PREPAID, PRO, DAILY] = [{ plan: "prepaid" }, { plan: "pro" }, { plan: "daily" }];
+
+async function start(fields: object = {}, date = "2027-03-10T10:00Z") {
+  const api = { match: false, limit: 100, window: "month", usage: true, ...fields } as const;
+  const site = await deploy({ worker, rules: { api }, start: date });
+  const { limiter } = site.startIsolate();
+  const reserve = async (options: object) => (await limiter.reserve(...ANN, options)).receipt as string;
+  return {
+    site,
+    limiter,
+    reserve,
+    buy: (amount: number, options = {}) => limiter.topUp(...ANN, amount, { carryOver: true, ...options }),
+    use: (cost: number, options = {}) => limiter.limit(...ANN, { cost, ...options }),
+    peek: (options = {}) => limiter.peek(...ANN, options),
+    runJob: async (cost: number, options = {}) => limiter.settle(await reserve(options), cost),
+    async getInvoice() {
+      await site.advance(HOUR);
+      return limiter.usage(...ANN, { at: date });
+    },
+  };
+}
+
+describe("a refund after a reset", () => {
+  it.each([
+    ["the counter first", 50, false, { used: 0, credits: 200 }],
+    ["the earlier credits next", 80, false, { used: 0, credits: 230 }],
+    ["the earlier credits first if the charge is from then", 50, true, { used: 50, credits: 250 }],
+  ])("undoes %s", async (_, cost, isEarlier, expected) => {
+    const { site, limiter, buy, use } = await start();
+    await buy(300);
+    await use(200);
+    const chargedAt = isEarlier ? site.now : undefined;
+    await site.advance(MINUTE);
+    await limiter.reset(...ANN);
+    await use(50);
+    expect(await limiter.refund(...ANN, { cost, chargedAt })).toMatchObject(expected);
+  });
+
+  it("cancels earlier overage only with what the counter leaves", async () => {
+    const { limiter, use, getInvoice } = await start();
+    await limiter.charge(...ANN, 200);
+    await limiter.reset(...ANN);
+    await use(50);
+    expect(await limiter.refund(...ANN, { cost: 80 })).toMatchObject({ used: 0 });
+    expect(await getInvoice()).toMatchObject({ refunded: 80, overage: 70 });
+  });
+});
+
+it.each([
+  ["before a charge above the balance", 400, 0],
+  ["for a negative balance", 100, 900],
+])("credits that were bought %s keep their expiry time in a refund", async (_, before, after) => {
+  const { site, limiter, buy, peek } = await start({ limit: 0 });
+  const expiresAt = site.now + 5 * DAY;
+  await buy(before, { expiresAt });
+  await limiter.charge(...ANN, 1_000);
+  if (after > 0) {
+    await buy(after, { expiresAt });
+  }
+  expect(await limiter.refund(...ANN, { cost: 1_000 })).toMatchObject({ credits: before + after });
+  await site.advance(10 * DAY);
+  expect((await peek()).credits ?? 0).toBe(0);
+});
+
+describe.each([
+  ["credits", { carryOver: true }],
+  ["a top-up", { carryOver: false }],
+])("a late settlement beside %s", (_, purchase) => {
+  it("bills two jobs with their cost", async () => {
+    const { site, limiter, buy, use, reserve, getInvoice } = await start({ limit: 1_000 });
+    await buy(1_000, purchase);
+    await use(500);
+    const receipts = [await reserve({ cost: 500 }), await reserve({ cost: 500 })];
+    await site.advance(3 * MINUTE);
+    for (const receipt of receipts) {
+      await limiter.settle(receipt, 10);
+    }
+    expect(await getInvoice()).toMatchObject({ allowed: 520, prepaid: 0, billable: 520 });
+  });
+
+  it("bills no unit that a refund has returned", async () => {
+    const { site, limiter, buy, use, reserve, getInvoice } = await start({ limit: 1_000 });
+    await buy(1_000, purchase);
+    await use(1_000);
+    const receipt = await reserve({ cost: 500 });
+    await site.advance(3 * MINUTE);
+    await limiter.refund(...ANN, { cost: 600 });
+    await limiter.settle(receipt, 10);
+    expect(await getInvoice()).toMatchObject({ allowed: 1_010, refunded: 600, prepaid: 0, billable: 410 });
+  });
+});
+
+it("a late cancellation returns no credits that a lower plan has spent", async () => {
+  const { site, limiter, buy, use, reserve, peek } = await start({ limits: LIMITS });
+  const receipt = await reserve({ cost: 300, ...PRO });
+  await site.advance(10 * MINUTE);
+  await buy(500, PREPAID);
+  await use(300, PREPAID);
+  await limiter.settle(receipt, 0);
+  expect(await peek(PREPAID)).toMatchObject({ credits: 200 });
+});
+
+describe("a debt is paid once", () => {
+  it("after a change to a daily plan", async () => {
+    const { site, runJob, use, peek } = await start({ limits: LIMITS });
+    await runJob(1_008, PRO);
+    const days = [];
+    for (let day = 0; day < 3; day += 1) {
+      await site.advance(DAY);
+      const { remaining } = await peek(DAILY);
+      days.push((await use(remaining, DAILY)).success && remaining);
+    }
+    expect(days).toEqual([2, 10, 10]);
+  });
+
+  it.each([
+    ["a daily plan", DAILY],
+    ["a monthly plan", {}],
+  ])("by an upgrade from %s", async (_, plan) => {
+    const { site, runJob, use, peek } = await start({ limits: LIMITS }, "2027-03-29T10:00Z");
+    await runJob(300, plan);
+    expect(await use(40, PRO)).toMatchObject({ remaining: 660 });
+    await site.advanceTo("2027-04-02");
+    expect(await peek(PRO)).toMatchObject({ remaining: 1_000 });
+  });
+
+  it.each([
+    ["a small plan", DAILY],
+    ["a limit of 0", PREPAID],
+  ])("and in full after a detour through %s", async (_, plan) => {
+    const { limiter, runJob, peek } = await start({ limits: LIMITS });
+    await runJob(4_000, PRO);
+    await limiter.charge(...ANN, 1, plan);
+    expect(await peek(PRO)).toMatchObject({ used: plan === DAILY ? 4_000 : 4_001 });
+  });
+});
+
+describe("overage", () => {
+  it.each([
+    ["on the same day", 0, 0, 799],
+    ["on the next day", DAY, 190, 989],
+  ])("of a daily plan after an upgrade %s", async (_, pauseMs, overage, remaining) => {
+    const { site, limiter, use, getInvoice } = await start({ limits: LIMITS });
+    await limiter.charge(...ANN, 200, DAILY);
+    await site.advance(pauseMs);
+    expect(await use(1, PRO)).toMatchObject({ remaining });
+    expect(await getInvoice()).toMatchObject({ overage });
+  });
+
+  it.each([
+    [100, true],
+    [-5_000, false],
+  ])(
+    "of a charge that ends %i above the limit includes the usage of open leases",
+    async (excess, surveys) => {
+      const { site, limiter, getInvoice } = await start({ limit: 10_000 });
+      await send(site, site.startIsolate(), 60);
+      const before = site.network.calls({ from: "owner", to: "hub" }).length;
+      await limiter.charge(...ANN, 10_000 - 60 + excess);
+      expect(site.network.calls({ from: "owner", to: "hub" }).length > before).toBe(surveys);
+      expect(await getInvoice()).toMatchObject({ allowed: 10_000 + excess, overage: Math.max(0, excess) });
+    },
+  );
+});
