@@ -148,3 +148,96 @@ it.each([
 ])("refuses %j under the rule %s", async (options, rule, message) => {
   await expect((await start()).reserve(options, rule)).rejects.toThrow(message);
 });
+
+async function startOutage(fields: object = {}) {
+  const sockets = { ...rules.sockets, limit: 2, ...fields };
+  const worker = ({ createLimiter, rules }: Scope) => createLimiter({ rules });
+  const site = await deploy({ rules: { sockets } as Rules, worker });
+  const isolate = site.startIsolate();
+  const open = (connection = new Socket(), key = "ann") =>
+    isolate.run((limiter) => {
+      (site.platform.clock.current as Invocation).finishResponse = () => {};
+      return limiter.reserve("sockets", key, { connection });
+    });
+  return { site, isolate, open, cut: () => site.network.cut({ to: "owner" }) };
+}
+
+it.each([
+  [{ on_failure: "open" }, [true, true, true], undefined],
+  [{ on_failure: "local" }, [true, true, false], "limit"],
+  [{ on_failure: "closed" }, [false, false, false], "unavailable"],
+  [{ on_failure: "closed", mode: "shadow" }, [true, true, true], undefined],
+])("in an outage, %j decides about new sockets", async (fields, allowed, reason) => {
+  const { open, cut } = await startOutage(fields);
+  cut();
+  const results = [await open(), await open(), await open()];
+  expect(results.map(({ success }) => success)).toEqual(allowed);
+  expect(results[2]).toMatchObject({ source: "fallback", reason });
+});
+
+it("without a connection, reserve throws in an outage", async () => {
+  const { isolate, cut } = await startOutage({ on_failure: "open" });
+  cut();
+  const reserving = isolate.run((limiter) => limiter.reserve("sockets", "ann"));
+  await expect(reserving).rejects.toMatchObject({ code: "unavailable" });
+});
+
+it("an isolate counts a client's earlier sockets during a long outage, until they close or are cancelled", async () => {
+  const { site, isolate, open, cut } = await startOutage();
+  const first = new Socket();
+  await open(first);
+  cut();
+  const second = await open();
+  await site.advance(20 * MINUTE);
+  expect(await open()).toMatchObject({ success: false });
+  expect(await open(new Socket(), "bob")).toMatchObject({ success: true });
+
+  await isolate.run(() => first.close());
+  await isolate.run(() => second.cancel().catch(() => {}));
+  expect([await open(), await open(), await open()].map(({ success }) => success)).toEqual([
+    true,
+    true,
+    false,
+  ]);
+});
+
+it("a socket that has opened in an outage takes its slot afterwards", async () => {
+  const { site, isolate, open, cut } = await startOutage();
+  const getUsed = async () => (await isolate.run((limiter) => limiter.peek("sockets", "ann"))).used;
+  const [heal, socket] = [cut(), new Socket()];
+  await open(socket);
+  heal();
+  await site.advance(10 * MINUTE);
+  expect(await getUsed()).toBe(1);
+
+  await isolate.run(() => socket.close());
+  await site.advance(SECOND);
+  expect(await getUsed()).toBe(0);
+});
+
+it("a known ban and a known override apply in an outage", async () => {
+  const { isolate, open, cut } = await startOutage();
+  await isolate.run((limiter) => limiter.block("sockets", "eve", "1h"));
+  await isolate.run((limiter) => limiter.attempt({ sockets: "eve" }, () => true, { failed: () => false }));
+  await isolate.run((limiter) => limiter.override("sockets", "ann", 3, "1h"));
+  await open();
+  cut();
+  expect(await open(new Socket(), "eve")).toMatchObject({ success: false, reason: "blocked" });
+  expect([await open(), await open(), await open()].map(({ success }) => success)).toEqual([
+    true,
+    true,
+    false,
+  ]);
+});
+
+it("an open socket costs 72 calls and about 80 rows per hour", async () => {
+  const { site, reserve, countCalls } = await start();
+  const countRows = () => site.objects("owner").reduce((sum, { counts }) => sum + counts.rowsWritten, 0);
+  await reserve();
+  await site.advance(MINUTE);
+  const [calls, rows] = [countCalls(), countRows()];
+
+  await site.advance(30 * MINUTE);
+  expect(2 * (countCalls() - calls)).toBe(72);
+  expect(2 * (countRows() - rows)).toBeCloseTo(80, -1);
+});
