@@ -91,8 +91,12 @@ export function readSections(pages: readonly Page[]): Section[] {
     title: "Get started",
     entries: [
       { title: "Overview", path: "index.md", summary: "What Onecount is, and when to use it" },
-      { title: "Quick start", path: "quick-start.md", summary: "Add a rate limit to your Worker" },
-      { title: "Add your limits", path: "add-limits.md", summary: "Limit by route and by user" },
+      { title: "Quick start", path: "quick-start.md", summary: "Set up a project with onecount init" },
+      {
+        title: "Add your limits",
+        path: "add-limits.md",
+        summary: "Limit an existing Worker by IP address and by user",
+      },
       { title: "Going live", path: "operations/going-live.md", summary: "Set the secrets, and deploy" },
       { title: "All pages", path: toSitePath(INDEX), summary: "The index of the documentation" },
     ],

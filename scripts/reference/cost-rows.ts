@@ -7,8 +7,8 @@ const DESCRIPTIONS: Readonly<Record<string, string>> = {
   "flood-one-client-minute": "100 per minute, one client sends 1,000 per second",
   "month-1/s-x4": "Monthly quota, a customer sends one request per second",
   "month-1/min-x4": "Monthly quota, a customer sends one request per minute",
-  "attempt-right": "The login above, with a right password",
-  "attempt-wrong": "The login above, with a wrong password",
+  "attempt-right": "[A login with two rules](docs/guides/login.md), with a right password",
+  "attempt-wrong": "The same with a wrong password",
 };
 
 export function formatCostTable(costPage: string): string {

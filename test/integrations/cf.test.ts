@@ -1,10 +1,9 @@
 /** Follows the output of `onecount init` in projects that the real `cf init` and `cf migrate` have written. */
 import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { parse } from "jsonc-parser";
 import { beforeAll, describe, expect, inject, it } from "vitest";
 import { startAccount } from "../package/cloudflare-api.ts";
-import { ADD_LIMITS, extractFiles, findSectionBlocks } from "../package/docs.ts";
+import { ADD_LIMITS, extractFiles } from "../package/docs.ts";
 import { followInit } from "../package/init-flags.ts";
 import { runShell } from "../package/init-output.ts";
 import {
@@ -104,15 +103,12 @@ describe.runIf(inject("isInstalled"))("cf", { timeout: 600_000 }, () => {
     expect(await onecount(folder, "init", "--yes")).toMatchObject({ code: 0 });
     expect(await runShell(folder, "npm test -- --testTimeout=60000")).toMatch(/1 passed/);
 
-    const rules = ["1. Limit a route", "2. Limit a user"]
-      .flatMap((heading) => findSectionBlocks(ADD_LIMITS, heading))
-      .filter(({ language }) => language === "jsonc")
-      .flatMap(({ code }) => Object.entries(parse(code).vars.RULES));
-    const { "vitest.config.ts": _forWrangler, ...files } = extractFiles(ADD_LIMITS);
-    createProject("cf/add-limits", files);
+    createProject("cf/add-limits", extractFiles(ADD_LIMITS));
     const config = join(folder, "cloudflare.config.ts");
-    const variable = `bindings.json(${JSON.stringify(Object.fromEntries(rules))})`;
-    writeFileSync(config, readFileSync(config, "utf8").replace(/bindings\.json\([^)]+\)/, variable));
+    writeFileSync(
+      config,
+      readFileSync(config, "utf8").replace(/bindings\.json\([^)]+\)/, "bindings.json({})"),
+    );
 
     expect(await runShell(folder, "npm test -- --testTimeout=60000 limits.test")).toMatch(/2 passed/);
     expect(await onecount(folder, "check", "--strict")).toMatchObject({

@@ -32,3 +32,14 @@ export const extractFiles = (text: string): Readonly<Record<string, string>> =>
       code,
     ]),
   );
+
+/** Returns the files of the README's Worker, and the module around its direct call. */
+export function readReadmeSamples(): { main: string; config: string; call: string } {
+  const [main, config, call] = findSectionBlocks(`\n## top\n${README}`, "top");
+  const frame = /<!-- sample\n(.*?)-->/s.exec(README)?.[1] ?? "";
+  return {
+    main: main?.code ?? "",
+    config: config?.code ?? "",
+    call: frame.replace("// ...", call?.code ?? ""),
+  };
+}

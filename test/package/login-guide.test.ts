@@ -1,7 +1,7 @@
 /** Runs the Workers of docs/guides/login.md, with the rules that the quick start leaves in the configuration. */
 import { parse as parseToml } from "smol-toml";
 import { expect, it, onTestFinished } from "vitest";
-import { findSectionBlocks, README, readRepositoryFile } from "./docs.ts";
+import { findSectionBlocks, readRepositoryFile } from "./docs.ts";
 import { buildConfig, createProject, getStatuses } from "./tools.ts";
 import { startInWorkerd } from "./workerd.ts";
 
@@ -63,21 +63,6 @@ it("counts an error of the password check, but not an outage of the database", a
   const url = await start("errors", SAMPLE);
   expect(await getStatuses(7, `${url}/login`, login("ann", "down"))).toEqual(repeat(7, 500));
   expect(await getStatuses(6, `${url}/login`, login("ann", "throw"))).toEqual([...repeat(5, 500), 429]);
-});
-
-it("the README's sample counts all spellings of an email address together", async () => {
-  const sample = /<!-- sample\n((?:(?!-->).)*)-->\n```ts\n([^`]*limiter\.attempt[^`]*)```/s.exec(README);
-  const [, frame = "", code = ""] = sample ?? [];
-  const worker = `${frame.replace("// ...", code).replace(/declare function .*/, "const verifyPassword = async () => undefined;")}
-    export { KeyOwner } from "onecount";
-    export default { fetch: async (request) => logIn(request, (await request.formData()).get("email"), "wrong") };`;
-  const url = await start("readme", worker);
-
-  const statuses: number[] = [];
-  for (const [host, email] of ["ann", "Ann", "aNn", "anN", " ann", "ANN ", "bob"].entries()) {
-    statuses.push(...(await getStatuses(1, url, login(email, "wrong", `198.51.100.${host}`))));
-  }
-  expect(statuses).toEqual([...repeat(5, 401), 429, 401]);
 });
 
 it("a reset clears the failed logins", async () => {

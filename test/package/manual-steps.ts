@@ -52,26 +52,22 @@ function editRules(project: string, edit: (rules: Rules) => void): void {
   writeFiles(project, { "wrangler.jsonc": JSON.stringify(config, null, 2) });
 }
 
-/** Adds the rules that a section shows for wrangler.jsonc. */
-function addRules(project: string, blocks: readonly Block[]): void {
-  for (const block of blocks.filter(({ language }) => language === "jsonc")) {
-    editRules(project, (rules) => Object.assign(rules, parse(block.code).vars.RULES));
-  }
-}
-
-/** Makes the edits of "Add your limits", and runs its tests and checks. */
+/** Makes the edits of "Add your limits" inside the wrapper of `init`, and runs its tests and checks. */
 export async function addLimits(
   project: string,
   install: (command: string) => unknown,
   shell: Shell = bash,
 ): Promise<void> {
-  for (const heading of ["1. Limit a route", "2. Limit a user"]) {
-    addRules(project, findSectionBlocks(ADD_LIMITS, heading));
-  }
-  writeFiles(project, extractFiles(ADD_LIMITS));
+  editRules(project, (rules) => delete rules.demo);
+  const files = extractFiles(ADD_LIMITS);
+  const wrapped = files["src/index.ts"]?.replace("export default app", "export default limiter.protect(app)");
+  writeFiles(project, { ...files, "src/index.ts": wrapped ?? "" });
+  await install(/`(npm install hono)`/.exec(ADD_LIMITS)?.[1] ?? "");
+
   const [installTools = "", ...commands] = lines(findSectionBlocks(ADD_LIMITS, "3. Test the limits").at(-1));
   await install(installTools);
   expect(await runScript(project, commands.join("\n"), shell)).toMatch(/Tests +2 passed/);
+  await runScript(project, "npx wrangler types && npx tsc", shell);
 }
 
 /** Runs a section's first block, whose last line starts a Worker, and compares the output of its second with its third. */
@@ -104,11 +100,10 @@ export async function tryWorker(
 export async function goLive(project: string, shell: Shell = bash): Promise<void> {
   const goingLive = readRepositoryFile("docs/operations/going-live.md");
   const prepare = findSectionBlocks(goingLive, "1. Prepare");
-  editRules(project, (rules) => delete rules.demo);
   expect(await runScript(project, code(prepare.at(-1)), shell)).toContain("/_onecount/live/");
   editRules(project, (rules) => {
-    for (const rule of Object.values(rules)) {
-      rule.mode = "shadow";
+    for (const name of ["contact", "burst", "daily"]) {
+      rules[name] = { mode: "shadow" };
     }
   });
   await runScript(project, "npx --no-install onecount check --strict");

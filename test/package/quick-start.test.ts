@@ -4,10 +4,17 @@ import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { afterAll, beforeAll, expect, inject, it, onTestFinished } from "vitest";
 import { isFull } from "../length.ts";
-import { extractFiles, findSectionBlocks, QUICK_START, README, readRepositoryFile } from "./docs.ts";
+import {
+  extractFiles,
+  findSectionBlocks,
+  QUICK_START,
+  README,
+  readReadmeSamples,
+  readRepositoryFile,
+} from "./docs.ts";
 import { addLimits, code, goLive, lines, runInit, runScript, tryWorker, writeFiles } from "./manual-steps.ts";
 import { bash, SHELLS, type Shell } from "./shells.ts";
-import { bin, copyRepository, ROOT, run } from "./tools.ts";
+import { bin, copyRepository, ROOT, replaceInFile, run } from "./tools.ts";
 
 const parent = mkdtempSync(join(tmpdir(), "onecount-quick-start-"));
 const [pack, createProject] = findSectionBlocks(QUICK_START, "1. Install");
@@ -27,10 +34,10 @@ beforeAll(async () => {
 }, 600_000);
 afterAll(() => rmSync(parent, { recursive: true, force: true }), 600_000);
 
-/** Stands in for `npm install --save-dev`. The tools are large, so this repository's copies are linked instead. */
+/** Stands in for `npm install`. The tools are large, so this repository's copies are linked instead. */
 function linkTools(project: string, command = ""): void {
-  expect(command).toMatch(/^npm install --save-dev /);
-  for (const name of command.split(" ").slice(3)) {
+  expect(command).toMatch(/^npm install /);
+  for (const name of command.replace(" --save-dev", "").split(" ").slice(2)) {
     const executable = name === "typescript" ? "tsc" : name;
     symlinkSync(join(ROOT, "node_modules", name), join(project, "node_modules", name));
     symlinkSync(bin(executable), join(project, "node_modules/.bin", executable));
@@ -52,10 +59,11 @@ it("the README's installation adds a limiter to a Worker beside the clone", asyn
   const [packInReadme, addPackage] = findSectionBlocks(README, "Install");
   expect(packInReadme).toEqual(pack);
   const project = join(parent, "my-worker");
+  const { main, config } = readReadmeSamples();
   writeFiles(project, {
     "package.json": '{ "type": "module" }',
-    "wrangler.toml": 'name = "my-worker"\nmain = "index.js"\ncompatibility_date = "2026-01-01"\n',
-    "index.js": 'export default { fetch: () => new Response("Hello") };\n',
+    "wrangler.toml": config,
+    "src/index.ts": main,
   });
   await runScript(cwd, `export npm_config_offline=true\n${code(addPackage)}`);
   expect(await runScript(project, "npx --no-install onecount check --strict")).toContain(
@@ -77,9 +85,8 @@ it.for(SHELLS)(
     }
 
     // With rules in code, a misspelled rule name is a type error.
-    const [inCode] = findSectionBlocks(readRepositoryFile("docs/guides/other-setups.md"), "Rules in code");
-    writeFiles(project, { "src/emails.ts": code(inCode).replace('limit("emails"', 'limit("emials"') });
-    expect((await run(project, bin("tsc"))).stdout).toContain('"emials"');
+    replaceInFile(join(project, "src/index.ts"), 'limit("contact"', 'limit("contcat"');
+    expect((await run(project, bin("tsc"))).stdout).toContain('"contcat"');
   },
 );
 

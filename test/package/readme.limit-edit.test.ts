@@ -1,22 +1,17 @@
 /** The README's Worker has the rule that new users copy, so an edit of its limit must not reset its counters. */
 import { expect, it } from "vitest";
-import { findSectionBlocks, README } from "./docs.ts";
+import { readReadmeSamples } from "./docs.ts";
 import { createProject, getStatuses } from "./tools.ts";
 import { startInWorkerd } from "./workerd.ts";
 
-const [code, config] = findSectionBlocks(`\n## top\n${README}`, "top").slice(-2);
+const { main, config } = readReadmeSamples();
 
 /** Deploys the sample with this limit and the stored data of earlier deployments. Returns how many requests it allows. */
 async function countAllowed(limit: number, requests: number): Promise<number> {
   // No request leaves the window, and no call to the Durable Object times out, however slow the machine is.
-  const edited = config?.code
-    .replace("limit = 100", `limit = ${limit}`)
-    .replace('"1m"', '"1h"\ndeadline = "10s"');
+  const edited = main.replace("limit: 100", `limit: ${limit}`).replace('"1m"', '"1h", deadline: "10s"');
   const worker = await startInWorkerd(
-    createProject("readme-edit", {
-      "src/index.ts": code?.code ?? "",
-      "wrangler.toml": edited ?? "",
-    }),
+    createProject("readme-edit", { "src/index.ts": edited, "wrangler.toml": config }),
   );
   try {
     const statuses = await getStatuses(requests, `${worker.url}/api/items`);

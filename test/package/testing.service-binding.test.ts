@@ -82,24 +82,17 @@ it.each([
 );
 
 it('the tests of "Add your limits" pass in Node with connectLimiter', async () => {
-  const { "src/index.ts": main = "", "vitest.config.ts": vitest = "", ...tests } = extractFiles(ADD_LIMITS);
-  const rules = ["1. Limit a route", "2. Limit a user"]
-    .flatMap((heading) => findSectionBlocks(ADD_LIMITS, heading))
-    .filter(({ language }) => language === "jsonc")
-    .map(({ code }) => JSON.parse(code).vars.RULES);
+  const { "src/index.ts": main = "", ...tests } = extractFiles(ADD_LIMITS);
+  const [creation = "", rules = ""] = /createLimiter\(\{\n {2}rules: (.*?\n {2}\}),.*?\}\)/s.exec(main) ?? [];
   const { code, stdout, stderr } = await runTests("add-limits-client", {
     ...APPLICATION,
     ...tests,
-    "limiter/wrangler.jsonc": JSON.stringify({
-      ...COMMON,
-      name: "app-limiter",
-      vars: { RULES: Object.assign({}, ...rules) },
-    }),
-    "vitest.config.ts": vitest.replace("Config({})", 'Config({ config: "limiter/wrangler.jsonc" })'),
+    "vitest.config.ts": `export default { test: { env: { RULES: JSON.stringify(${rules}), HEADERS: "legacy" } } };`,
     "src/index.ts": main
       .replace(/^export \{ KeyOwner.*/m, "")
       .replace("onecount/core", "onecount/service")
-      .replaceAll("createLimiter", "connectLimiter"),
+      .replace(creation, "connectLimiter()")
+      .replace("createLimiter", "connectLimiter"),
   });
   expect(stdout + stderr).toContain("2 passed (2)");
   expect(code).toBe(0);

@@ -34,6 +34,14 @@ const byAccount = (field: string): Partial<Case> => ({
 const PROXY = { servesPreflights: true };
 const HELLO = { servesPreflights: true, work: 'new Response("Hello")' };
 
+const HELLO_API: Case = {
+  ...HELLO,
+  rule: "api",
+  allowed: 100,
+  request: { target: "/api/reports/7" },
+  when: hasPath(/^\/api\//),
+};
+
 /** The quick start's rule. Samples that show no rules of their own use it too. */
 const DEMO: Case = {
   rule: "demo",
@@ -50,6 +58,12 @@ const signIn = (target: string): Partial<Case> => ({
   edits: { 'userId = "ann"': 'userId = probe.getHeader("X-Customer")' },
   when: 'userId === "ann"',
 });
+
+const ITEMS_BY_USER: Partial<Case> = {
+  ...signIn("/api/items"),
+  work: "c.json([])",
+  when: 'probe.getHeader("X-Customer") === "ann"',
+};
 
 function createLoginCases(fields: Partial<Case>): Case[] {
   const shared = { ...fields, honest: logIn("email", "ann", "right") };
@@ -80,22 +94,14 @@ const USES_COST_AFTER = "connectLimiter has no costAfter";
 const CHAT_KEY = "a".repeat(64);
 
 const MANUAL: Readonly<Record<string, Case | Case[]>> = {
-  "README.md: Onecount": {
-    ...HELLO,
-    rule: "api",
-    rules: readRules("README.md"),
-    allowed: 100,
-    request: { target: "/api/reports/7" },
-    when: hasPath(/^\/api\//),
-  },
+  "README.md: Onecount": HELLO_API,
   "docs/quick-start.md: 2. Run `init`": DEMO,
-  "docs/add-limits.md: 2. Limit a user": {
-    ...signIn("/send-email"),
-    rule: "emails",
-    rules: readRules("docs/add-limits.md"),
-    allowed: 3,
-    work: 'new Response("Sent")',
-  },
+  "docs/add-limits.md: 2. Call the limiter": [
+    { rule: "contact", allowed: 3, request: { target: "/contact", body: "{}" }, work: 'c.text("Sent")' },
+    { ...ITEMS_BY_USER, rule: "burst", allowed: 20 },
+    { ...ITEMS_BY_USER, rule: "daily", allowed: 5, bindings: '{ DAILY_LIMIT: "5" }' },
+  ],
+  "docs/add-limits.md: If your handler has a wrapper": HELLO_API,
   "docs/guides/frameworks.md: Hono": [
     { rule: "api", allowed: 100, request: { target: "/api/items" }, work: "c.json([])" },
     { rule: "signup", allowed: 3, request: { target: "/signup", body: "{}" }, work: 'c.text("Welcome")' },
@@ -134,11 +140,6 @@ const MANUAL: Readonly<Record<string, Case | Case[]>> = {
     work: 'verifyPassword(email, String(form.get("password")))',
     edits: { "return undefined;": "return probe.checkPassword(password);" },
   }),
-  "docs/guides/migrating.md: From your own limiter on KV, D1 or a Durable Object": {
-    ...HELLO,
-    rule: "api",
-    allowed: 60,
-  },
   "docs/guides/migrating.md: From express-rate-limit": { ...PROXY, rule: "site", allowed: 5 },
   "docs/guides/migrating.md: From hono-rate-limiter": { rule: "site", allowed: 5, work: "getLimitResult(c)" },
   "docs/guides/migrating.md: From Upstash": {
