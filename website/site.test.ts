@@ -53,7 +53,7 @@ it('"Going live" is listed once, under "Get started"', () => {
 });
 
 it("warnings are rendered as callouts", () => {
-  assert.match(read("operations/going-live.html"), /class="warning custom-block/);
+  assert.match(read("guides/login.html"), /class="warning custom-block/);
   assert.deepEqual(
     HTML_FILES.filter((file) => /<p>(?:\[!WARNING\]|Warning: )/.test(read(file))),
     [],

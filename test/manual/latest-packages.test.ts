@@ -38,7 +38,7 @@ async function installPackages(page: string): Promise<void> {
 
 beforeAll(async () => {
   copyFileSync(inject("tarball"), join(parent, basename(inject("tarball"))));
-  await runScript(parent, readBlock(QUICK_START, "1. Install", 1));
+  await runScript(parent, readBlock(QUICK_START, "1. Install"));
   await runInit(project);
   await run("npx wrangler types && mkdir ../start && cp -R src tsconfig.json wrangler.jsonc ../start");
 });

@@ -17,7 +17,8 @@ import { bash, SHELLS, type Shell } from "./shells.ts";
 import { bin, copyRepository, ROOT, replaceInFile, run } from "./tools.ts";
 
 const parent = mkdtempSync(join(tmpdir(), "onecount-quick-start-"));
-const [pack, createProject] = findSectionBlocks(QUICK_START, "1. Install");
+const [pack, addPackage] = findSectionBlocks(README, "Install");
+const [createProject] = findSectionBlocks(QUICK_START, "1. Install");
 /** The reader's working directory after the commands that build the package. */
 let cwd = "";
 
@@ -56,8 +57,6 @@ async function install(shell: Shell = bash): Promise<string> {
 }
 
 it("the README's installation adds a limiter to a Worker beside the clone", async () => {
-  const [packInReadme, addPackage] = findSectionBlocks(README, "Install");
-  expect(packInReadme).toEqual(pack);
   const project = join(parent, "my-worker");
   const { main, config } = readReadmeSamples();
   writeFiles(project, {

@@ -112,13 +112,6 @@ const MANUAL: Readonly<Record<string, Case | Case[]>> = {
     request: { target: "/api/items" },
     work: "[]",
   },
-  "docs/guides/frameworks.md: Call the limiter in a route": {
-    ...signIn("/report"),
-    rule: "reports",
-    allowed: 5,
-    work: 'new Response("Your report")',
-    handler: "{ fetch: sample.POST }",
-  },
   "docs/guides/frameworks.md: Class Workers": {
     ...HELLO,
     rule: "api",
@@ -199,7 +192,6 @@ const MANUAL: Readonly<Record<string, Case | Case[]>> = {
     edits: { 'wait: "5s"': "" },
     embeddedOnly: "A socket cannot be passed to another Worker.",
   },
-  "docs/reference/typescript-api.md: TypeScript API": { ...HELLO, rule: "login", allowed: 5 },
   "docs/reference/typescript-api.md: Middleware options": {
     ...byUser((user) => ({ target: "/chat", body: "{}", ...bearer(user) })),
     rule: "requests",
