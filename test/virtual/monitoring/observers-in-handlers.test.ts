@@ -90,3 +90,23 @@ it.each([
   await site.advance(SECOND);
   expect(events).toBe(count);
 });
+
+it.each([
+  ["is defined once", true, ["/bob", "binding"]],
+  ["belongs to one request", false, ["/bob"]],
+])("the service binding reaches an observer that %s: %s", async (_, isShared, laterEvents) => {
+  const events: string[] = [];
+  let caller = "";
+  const createObserver = () => ({ name: "log", onDecision: () => events.push(caller) });
+  const shared = createObserver();
+  const { site, isolate } = await start(({ createLimiter }) => () => {
+    return createLimiter({ rules, plugins: [isShared ? shared : createObserver()] }).limit("api", "team");
+  });
+
+  for (caller of ["/ann", "binding", "/bob", "binding"]) {
+    await (caller === "binding" ? isolate.service.limit({ rule: "api", key: "eve" }) : isolate.fetch(caller));
+    await site.advance(SECOND);
+  }
+  // After one request, nothing shows yet that the observer is independent of that request.
+  expect(events).toEqual(["/ann", ...laterEvents]);
+});

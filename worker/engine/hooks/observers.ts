@@ -12,24 +12,32 @@ export interface CallObservers {
   readonly shared: Observers;
 }
 
-/** The shared lists for which another limiter had other observers. They belong to one request. */
-const perRequest = new WeakSet<Observers>();
+/** The plug-ins that belong to no request: those of startup, and those that two limiters with equal options have had. */
+export const reusablePlugins: WeakSet<object> = new WeakSet();
+
+/** For each shared list, that of the first limiter. */
+const firstObservers = new WeakMap<Observers, Observers>();
 
 /** Returns `undefined` if the limiter has no observers. */
 export function pairObservers(own: Observers | undefined, shared: Observers): CallObservers | undefined {
   if (!own?.length) {
     return undefined;
   }
-  if (own.some((observer, index) => observer !== shared[index])) {
-    perRequest.add(shared);
+
+  const first = firstObservers.get(shared) ?? own;
+  firstObservers.set(shared, first);
+  if (own !== first) {
+    for (const observer of shared) {
+      if (own.includes(observer)) {
+        reusablePlugins.add(observer);
+      } else {
+        reusablePlugins.delete(observer);
+      }
+    }
   }
   return { own, shared };
 }
 
 /** The service binding and another limiter's HTTP API bring no observers for these rules. */
-export function selectObservers(shared: Observers, observers: CallObservers | undefined): Observers {
-  if (observers?.shared === shared) {
-    return observers.own;
-  }
-  return perRequest.has(shared) ? [] : shared;
-}
+export const selectObservers = (shared: Observers, observers: CallObservers | undefined): Observers =>
+  observers?.shared === shared ? observers.own : shared.filter((observer) => reusablePlugins.has(observer));
