@@ -31,7 +31,7 @@ const ROOM_WORKER = `${ROOM_CONTEXT}${ROOM}${OWNER}${HOST_OF_ROOM}
 export default { fetch: (request, env) => env.REGION_HUB.getByName("room").fetch(request) };`;
 
 /** The path selects the socket that `reserve` gets, and is also the rule's name. */
-const USES = ["accepted", "early", "hibernating", "forwarded", "client"];
+const USES = ["accepted", "early", "late", "hibernating", "forwarded", "client", "failed", "settled"];
 const ANY_USE = `
 import { DurableObject } from "cloudflare:workers";
 import { createLimiter, toResponse } from "onecount";
@@ -49,13 +49,19 @@ class Room extends DurableObject {
     this.ctx.acceptWebSocket(server);
     return new Response(null, { status: 101, webSocket: client });
   }
-  webSocketClose() {}
+  webSocketClose(socket) { socket.close(1000); }
 }
 
 export default {
   async fetch(request, env) {
     const use = new URL(request.url).pathname.slice(1);
-    if (use === "clock") return new Response(void setTestClock(Number(await request.text())));
+    if (use === "clock") {
+      setTestClock(Number(await request.text()));
+      // The timers of other requests poll the clock, and run before this one.
+      return new Response(await scheduler.wait(60));
+    }
+    if (use === "used") return Response.json((await limiter.peek(request.url.split("?")[1], "ann")).used);
+
     const room = env.REGION_HUB.getByName("room");
     if (use === "hibernating") return room.fetch(request);
     if (use === "forwarded") {
@@ -68,12 +74,21 @@ export default {
     if (use === "early") server.accept();
     const slot = await limiter.reserve(use, "ann", { connection: use === "client" ? client : server });
     if (!slot.success) return toResponse(slot);
-    server.accept({ allowHalfOpen: true });
-    server.addEventListener("message", ({ data }) => server.send(data));
-    server.addEventListener("close", () => server.close(4000));
+    if (use === "settled") await limiter.settle(slot.receipt);
+    if (use === "failed" || use === "settled") return new Response(null, { status: 502 });
+
+    const accept = () => {
+      server.accept({ allowHalfOpen: true });
+      server.addEventListener("message", ({ data }) => server.send(data));
+      server.addEventListener("close", () => server.close(4000));
+    };
+    if (use === "late") setTimeout(accept, 40_000);
+    else accept();
     return new Response(null, { status: 101, webSocket: client });
   },
 };`;
+
+const bundles = new Map<string, Buffer>();
 
 async function start(code: string, variables = {}) {
   const log: string[] = [];
@@ -82,6 +97,7 @@ async function start(code: string, variables = {}) {
     {
       alias: { onecount: join(ROOT, ENTRIES.index) },
       plugins: [useTestClock({ firesTimers: true })],
+      bundles,
       onOutput: (line) => log.push(line),
     },
   );
@@ -102,33 +118,61 @@ async function start(code: string, variables = {}) {
     return sockets.filter(Boolean).length;
   };
   const setClock = (ms: number) => fetch(`${urls.main}/clock`, { method: "POST", body: `${ms}` });
-  return { log, connect, countOpened, setClock };
+  const getUsed = async (rule: string) => (await fetch(`${urls.main}/used?${rule}`)).json();
+  return { log, connect, countOpened, setClock, getUsed };
 }
 
-it("logs an error for a socket that is returned in a response, and leaves the other sockets alone", async () => {
-  const { log, connect, setClock } = await start(ANY_USE);
-  const sockets = [];
-  for (const use of USES) {
-    sockets.push((await connect(`/${use}`)) as WebSocket);
-  }
-  const listErrors = () =>
-    log.flatMap((line) => /"ineffective-call",.*"rule":"(\w+)"/.exec(line)?.[1] ?? []).sort();
+/** Resolves to the code of the server's reply. */
+async function close(socket: WebSocket): Promise<number> {
+  socket.close(1000);
+  const [{ code }] = await once(socket, "close");
+  return code;
+}
 
-  await setClock(21_000);
-  await expect.poll(listErrors, { timeout: 10_000 }).toEqual(["client", "forwarded"]);
-  expect(log.join()).toContain("Reserve where the socket is accepted");
-  expect(await Promise.all(USES.map((use) => connect(`/${use}`)))).toEqual(USES.map(() => undefined));
+const listErrors = (log: readonly string[]) =>
+  log.flatMap((line) => /"ineffective-call",.*"rule":"(\w+)"/.exec(line)?.[1] ?? []);
+
+it.each(["forwarded", "client", "failed"])(
+  "a later call reports the slot of a %s socket, which is free after two minutes",
+  async (use) => {
+    const { log, connect, setClock, getUsed } = await start(ANY_USE);
+    const socket = await connect(`/${use}`);
+    if (socket !== undefined) {
+      await close(socket);
+    }
+
+    await setClock(5_000);
+    expect(await connect(`/${use}`)).toBeUndefined();
+    await expect.poll(() => listErrors(log)).toEqual([use]);
+    expect(log.join()).toContain("Pass the socket that you accept, or cancel the slot");
+
+    await setClock(60_000);
+    expect(await getUsed(use)).toBe(1);
+    await setClock(121_000);
+    expect(await getUsed(use)).toBe(0);
+  },
+);
+
+it("accepted sockets keep their slots, early messages and options, and are not reported", async () => {
+  const { log, connect, setClock, getUsed } = await start(ANY_USE);
+  const uses = ["accepted", "late", "early", "hibernating"];
+  const sockets = (await Promise.all(uses.map((use) => connect(`/${use}`)))) as WebSocket[];
+  const [accepted, late] = sockets as [WebSocket, WebSocket];
+  const replies = [accepted, late].map((socket) => once(socket, "message"));
+  accepted.send("hello");
+  late.send("hello");
+  await connect("/settled");
+
+  for (const ms of [25_000, 45_000, 60_000, 130_000]) {
+    await setClock(ms);
+    expect(await Promise.all(uses.map((use) => connect(`/${use}`)))).toEqual(uses.map(() => undefined));
+  }
+  expect(await Promise.all(replies)).toMatchObject([[{ data: "hello" }], [{ data: "hello" }]]);
 
   // Only a socket with the option `allowHalfOpen` lets its handler choose the code of the reply.
-  const accepted = sockets[0] as WebSocket;
-  accepted.send("hello");
-  expect(await once(accepted, "message")).toMatchObject([{ data: "hello" }]);
-  accepted.close(1000);
-  expect(await once(accepted, "close")).toMatchObject([{ code: 4000 }]);
-  expect(listErrors()).toEqual(["client", "forwarded"]);
-
-  await setClock(130_000);
-  await expect.poll(() => connect("/forwarded"), { timeout: 10_000 }).toBeDefined();
+  expect([await close(accepted), await close(late)]).toEqual([4000, 4000]);
+  await expect.poll(() => getUsed("late"), { timeout: 10_000 }).toBe(0);
+  expect(listErrors(log)).toEqual([]);
 });
 
 it("the manual's Worker frees the slot of a failed upgrade", async () => {

@@ -13,10 +13,10 @@ it("a socket renews its slot, and releases it when it closes", async () => {
   onTestFinished(() => void vi.useRealTimers().restoreAllMocks());
   const { 0: client, 1: server } = new WebSocketPair();
   expect(await limiter.reserve("sockets", "ann", { connection: server })).toMatchObject({ success: true });
+  const [renew] = timers.mock.calls.findLast(([, ms]) => ms === 1_000) ?? [];
   server.accept();
   client.accept();
 
-  const [renew] = timers.mock.calls.find(([, ms]) => ms === 50_000) ?? [];
   vi.setSystemTime(Date.now() + 100_000);
   await renew?.();
   vi.setSystemTime(Date.now() + 100_000);
