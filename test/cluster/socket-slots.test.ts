@@ -53,7 +53,7 @@ class Room extends DurableObject {
 }
 
 export default {
-  async fetch(request, env) {
+  async fetch(request, env, ctx) {
     const use = new URL(request.url).pathname.slice(1);
     if (use === "clock") {
       setTestClock(Number(await request.text()));
@@ -64,6 +64,7 @@ export default {
 
     const room = env.REGION_HUB.getByName("room");
     if (use === "hibernating") return room.fetch(request);
+    if (use === "middleware") return limiter.protect(() => room.fetch(request), "forwarded").fetch(request, env, ctx);
     if (use === "forwarded") {
       const response = await room.fetch(request);
       const slot = await limiter.reserve(use, "ann", { connection: response.webSocket });
@@ -173,6 +174,12 @@ it("accepted sockets keep their slots, early messages and options, and are not r
   expect([await close(accepted), await close(late)]).toEqual([4000, 4000]);
   await expect.poll(() => getUsed("late"), { timeout: 10_000 }).toBe(0);
   expect(listErrors(log)).toEqual([]);
+});
+
+it("a middleware that returns a socket names the place to reserve its slot", async () => {
+  const { log, connect } = await start(ANY_USE);
+  await connect("/middleware");
+  await expect.poll(() => log.join()).toContain("in the Worker or Durable Object that accepts the socket");
 });
 
 it("the manual's Worker frees the slot of a failed upgrade", async () => {
