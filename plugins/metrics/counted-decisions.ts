@@ -35,7 +35,7 @@ export const replacesDecision = (later: Decision, earlier: CountedDecision): boo
 
 /** Keeps the more important of this middleware's decision and the earlier one. */
 export function keepOneDecision(pass: MiddlewarePass): void {
-  const current = getOwnDecision(pass);
+  const current = pass.previous && getOwnDecision(pass);
   const earlier = current && findCountedDecision(pass.previous?.requestContext);
   if (current !== undefined && earlier !== undefined) {
     (replacesDecision(current.decision, earlier) ? earlier : current).retract();

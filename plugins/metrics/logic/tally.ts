@@ -23,6 +23,8 @@ export class Tally {
   readonly #counts: Float64Array;
   /** The highest value of each counter in any snapshot. */
   readonly #reported: Float64Array;
+  /** The part of each counter that snapshots leave out. */
+  readonly #withheld: Float64Array;
   readonly #degradedOffset: number;
   readonly #extraOffset: number;
   readonly #latencyOffset: number;
@@ -37,19 +39,15 @@ export class Tally {
     this.#scalarOffset = this.#latencyOffset + LATENCY_BUCKET_COUNT;
     this.#counts = new Float64Array(this.#scalarOffset + SCALAR_COUNT);
     this.#reported = this.#counts.slice();
+    this.#withheld = this.#counts.slice();
   }
 
   /**
    * Counts a decision under the rule it names.
    * @param ruleIndex avoids a search where the index is known
    */
-  countDecision(decision: Decision, ruleIndex: number = this.rules.indexOf(decision.rule), by = 1): void {
-    this.#add(ruleIndex * OUTCOME_COUNT + getOutcomeIndex(decision.how, decision.admitted), by);
-    if (decision.cause === undefined) {
-      return;
-    }
-    const cause = DEGRADED_CAUSES.indexOf(decision.cause);
-    this.#add(this.#degradedOffset + ruleIndex * DEGRADED_CAUSES.length + cause, by);
+  countDecision(decision: Decision, ruleIndex?: number): void {
+    this.#addDecision(this.#counts, decision, 1, ruleIndex);
   }
 
   /**
@@ -57,10 +55,33 @@ export class Tally {
    * Prometheus treats a counter that shrinks as restarted.
    */
   retractDecision(decision: Decision | undefined): void {
+    this.#addDecision(this.#counts, decision, -1);
+  }
+
+  /** Leaves these counted decisions out of snapshots until the next call, because they may still be taken back. */
+  withhold(decisions: readonly (Decision | undefined)[]): void {
+    this.#withheld.fill(0);
+    for (const decision of decisions) {
+      this.#addDecision(this.#withheld, decision, 1);
+    }
+  }
+
+  #addDecision(counts: Float64Array, decision: Decision | undefined, by: number, ruleIndex?: number): void {
     if (decision === undefined) {
-      this.#add(this.#scalarOffset + UNLIMITED, -1);
-    } else {
-      this.countDecision(decision, undefined, -1);
+      (counts[this.#scalarOffset + UNLIMITED] as number) += by;
+      return;
+    }
+
+    const index = ruleIndex ?? this.rules.indexOf(decision.rule);
+    // Another limiter has counted the decision.
+    if (index < 0) {
+      return;
+    }
+
+    (counts[index * OUTCOME_COUNT + getOutcomeIndex(decision.how, decision.admitted)] as number) += by;
+    if (decision.cause !== undefined) {
+      const cause = DEGRADED_CAUSES.indexOf(decision.cause);
+      (counts[this.#degradedOffset + index * DEGRADED_CAUSES.length + cause] as number) += by;
     }
   }
 
@@ -113,9 +134,13 @@ export class Tally {
     this.#counts[index] = (this.#counts[index] as number) + by;
   }
 
+  #getReportable(index: number): number {
+    return (this.#counts[index] as number) - (this.#withheld[index] as number);
+  }
+
   /** A copy of all counters. */
   snapshot(): TallySnapshot {
-    const counts = this.#counts.map((count, index) => Math.max(count, this.#reported[index] as number));
+    const counts = this.#reported.map((reported, index) => Math.max(reported, this.#getReportable(index)));
     this.#reported.set(counts);
     return new TallySnapshot(counts);
   }
@@ -136,7 +161,7 @@ export class Tally {
     let requests = 0;
     let hasChanges = false;
     for (let index = 0; index < this.#counts.length; index++) {
-      const delta = (this.#counts[index] as number) - (snapshot?.counts[index] ?? 0);
+      const delta = this.#getReportable(index) - (snapshot?.counts[index] ?? 0);
       if (delta <= 0) {
         continue;
       }

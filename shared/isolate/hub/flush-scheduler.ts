@@ -46,6 +46,8 @@ export interface OutboundTopic<Message extends OutboundMessage = OutboundMessage
   needsContext(now: EpochMs): boolean;
   /** True if the data of a request that arrives now could not wait for the next poll of an idle isolate. */
   needsFrequentPolls?(now: EpochMs): boolean;
+  /** Called at the start of each poll. After a context's final poll, the isolate may never send again. */
+  onPoll?(now: EpochMs, isFinal: boolean): void;
   /**
    * How long the data may be batched, or `undefined` if there is none.
    * @param offsetMs shifts a schedule that all isolates have in common
@@ -136,6 +138,7 @@ export class FlushScheduler {
     const hasTurn = this.turns.advance(durationMs(Math.max(0, between(this.#polledAt, now))));
     this.#polledAt = now;
     return this.#topics.flatMap((topic) => {
+      topic.onPoll?.(now, now >= this.#endsAt);
       if ((topic.needsHub === true && !hasHub) || !this.#isDue(topic, hasTurn, now)) {
         return [];
       }

@@ -131,7 +131,7 @@ export interface IsolateHooks extends Partial<IsolateEvents> {
   /** Removes a decision from the metrics, or without one an unmatched request. It must not throw. */
   readonly retractDecision?: (decision?: Decision) => void;
   /**
-   * Makes the metrics count a request once, after a further middleware has decided it. It must not throw.
+   * Makes the metrics count a request once, after each middleware has decided it. It must not throw.
    * @param pass a `MiddlewarePass`
    */
   readonly keepOneDecision?: (pass: object) => void;
