@@ -14,6 +14,14 @@ export const limitSchema = v.union([v.number(), v.literal("unlimited")]);
 /** Formats a time as ISO 8601 in UTC, to the second. */
 export const formatTime = (ms: number): string => new Date(ms).toISOString().replace(/\.\d+/, "");
 
+/** Returns `undefined` under a ban that outlasts the counter, because `resetAt` is then the end of that ban. */
+export function formatReset(resetAt: number, bannedUntil: number | null): string | undefined {
+  if (resetAt <= (bannedUntil ?? 0)) {
+    return undefined;
+  }
+  return isForever(resetAt) ? "never" : formatTime(resetAt);
+}
+
 /** Formats the end of a ban or an override. */
 export const formatEnd = (ms: number): string => (isForever(ms) ? "forever" : `until ${formatTime(ms)}`);
 

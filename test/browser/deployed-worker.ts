@@ -90,6 +90,7 @@ export interface DeployedWorker {
  * @param overrides variables that replace those of wrangler.toml
  * @param originCode the source of the origin's module
  * @param code the source of the Worker's module
+ * @param storageFolder keeps the Durable Objects' data when the Worker stops
  */
 export async function startDeployedWorker(
   token: string,
@@ -97,6 +98,7 @@ export async function startDeployedWorker(
   originCode = ORIGIN,
   hasApplication = false,
   code = `export * from ${WORKER};\nexport { default } from ${WORKER};\n${hasApplication ? SERVED_LIMITER : ""}`,
+  storageFolder?: string,
 ): Promise<DeployedWorker> {
   const { vars, ...compatibility } = readWranglerFile(DEFAULT_WRANGLER_FILE);
   const files = await readPageFiles();
@@ -115,7 +117,7 @@ export async function startDeployedWorker(
         application: { ...compatibility, code: APPLICATION, limiter: "limiter", classes: [] },
       }),
     },
-    { plugins: [embedPage(files)] },
+    { plugins: [embedPage(files)], ...(storageFolder && { storageFolder }) },
   );
   return { url: urls.limiter ?? "", applicationUrl: urls.application, stop };
 }

@@ -13,7 +13,14 @@ const limits = { free: { limit: 3, window: "day" }, max: "unlimited", pro: 1_000
 const RULES = {
   tiers: { ...rule, limit: 20, window: "month", limits },
   trial: { ...rule, limit: 5, window: "forever" },
-  crowd: { ...rule, limit: 1, window: "1h", exact: true, owners: 4 },
+  crowd: {
+    ...rule,
+    limit: 9,
+    window: "month",
+    limits: { free: { limit: 1, window: "day" } },
+    exact: true,
+    owners: 4,
+  },
 };
 
 describeInBrowser("with plans that have their own windows", () => {
@@ -29,6 +36,7 @@ describeInBrowser("with plans that have their own windows", () => {
 
   it("an override names its window, and suggests more than the customer gets in that window", async () => {
     const page = await openCustomer("ann", { rule: "tiers", plan: "free" });
+    await waitForText(page.locator("#client-status"), "Allowed, 1 of 3 today.");
     await act(page, "Override limit", async (form) => {
       expect(await form.getByLabel("New limit per month").inputValue()).toBe("180");
     });
@@ -63,7 +71,8 @@ describeInBrowser("with plans that have their own windows", () => {
     await callApi("rules/tiers", { plan: "pro", limit: 2, seconds: 600, confirm: true });
     const { page } = await signIn("#view=overview&only=tiers");
     await page.getByRole("button", { name: "Change a rule" }).click();
-    await page.getByLabel("New limit").fill("30");
+    await page.getByText("unlimited (max)").waitFor();
+    await page.getByLabel("New limit per month").fill("30");
     await waitForText(
       page.locator("#kept-plans"),
       "This leaves the plans free at 3 per day and pro at 2 per month.",
@@ -132,11 +141,13 @@ describeInBrowser("with plans that have their own windows", () => {
     await expectUsable(opened, PHONE, "usage-figures");
   });
 
-  it("the actions on a group leave a member's permanent ban alone", async () => {
+  it("a group shows its plan's window, and its actions leave a member's permanent ban alone", async () => {
     const { page } = await signIn("#view=clients&only=crowd");
     for (const _ of [1, 2]) {
       await Promise.all(
-        Array.from({ length: 35 }, (_, index) => callApi("limit", { rule: "crowd", key: `bot-${index}` })),
+        Array.from({ length: 35 }, (_, index) =>
+          callApi("limit", { rule: "crowd", key: `bot-${index}`, plan: "free" }),
+        ),
       );
     }
     const group = page.locator("#clients .is-group .who");
@@ -144,6 +155,7 @@ describeInBrowser("with plans that have their own windows", () => {
     await callApi("import", { blocks: [{ rule: "crowd", key: "bot-0", until: "forever", reason: "Fraud" }] });
 
     await group.click();
+    await waitForText(getFact(page, "Limit"), "1 per day");
     await act(page, "Ban all");
     await waitForText(page.locator("#notice"), "Banned 34 of 34 clients under crowd.");
     await act(page, "Lift bans");
@@ -169,5 +181,29 @@ describeInBrowser("with plans that have their own windows", () => {
     await page.getByText("Showing 100 of 150 bans.").waitFor();
     await page.getByRole("button", { name: "Show more" }).click();
     await page.locator("#bans tbody tr").nth(149).waitFor();
+  });
+
+  it("a list of over ten pages says that it is incomplete, and loads the others", async () => {
+    await callApi("block", { rule: "trial", key: "sample", seconds: "forever" });
+    const [sample] = (await callApi("blocks?rule=trial")).blocks;
+    const { page } = await signIn();
+    await page.route(/\/v1\/blocks\?/, (route) => {
+      const index = Number(new URL(route.request().url()).searchParams.get("cursor"));
+      const blocks = Array.from({ length: 11 }, (_, row) => ({
+        ...sample,
+        hash: String(11 * index + row).padStart(32, "0"),
+        reason: `Page ${index + 1}.`,
+      }));
+      const json = { blocks, cursor: index < 10 ? String(index + 1) : null };
+      return route.fulfill({ headers: { "Access-Control-Allow-Origin": "*" }, json });
+    });
+
+    await goTo(page, "Bans and overrides");
+    await page.getByText("Showing 100 of at least 110 bans.").waitFor();
+    await page.getByLabel("Filter bans").fill("Page 11.");
+    await page.getByText("No loaded ban matches").waitFor();
+    await page.getByRole("button", { name: "Load all bans" }).click();
+    await page.locator("#bans tbody tr").nth(10).waitFor();
+    expect(await page.locator("#bans-partial").count()).toBe(0);
   });
 });

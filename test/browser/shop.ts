@@ -1,4 +1,7 @@
 /** A Worker with customers, plans and hashed keys, for the tests of what the dashboard's buttons do and what it shows. */
+import { mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, expect, vi } from "vitest";
 import { type Appearance, type MonitoredPage, openPage } from "./browser.ts";
@@ -24,7 +27,14 @@ const limiter = createLimiter({
   },
   plugins: [dashboard, usage],
 });
-export default limiter.protect(() => new Response("ok"));`;
+export default limiter.protect(async (request) => {
+  const customer = new URL(request.url).searchParams.get("slow");
+  if (customer !== null) {
+    await scheduler.wait(1500);
+    await limiter.limit("mail", customer, { request });
+  }
+  return new Response("ok");
+});`;
 
 // biome-ignore lint/suspicious/noExplicitAny: tests compare responses with expected values
 type Json = any;
@@ -32,6 +42,10 @@ type Json = any;
 export interface Shop {
   /** Calls a route under `/v1`. A call with a body is a POST. */
   callApi(route: string, body?: object): Promise<Json>;
+  /** Sends a client's request. With `?slow=CUSTOMER`, its handler calls the rule `mail` after 1.5 s. */
+  request(path: string): Promise<string>;
+  /** Starts the Worker again, with its stored data and other variables. */
+  redeploy(variables: object): Promise<void>;
   /** Returns a client's account. */
   inspect(rule: string, key: string): Promise<Json>;
   /** Calls `limit` under the rule `billed` for each customer, and waits until the usage report has all of them. */
@@ -43,16 +57,20 @@ export interface Shop {
 /** Runs the Worker during the tests of the current file or group. The variable `RULES` adds further rules. */
 export function useShop(variables: object = {}): Shop {
   let worker: DeployedWorker;
+  let storageFolder: string;
+  async function deploy(changed: object = {}): Promise<void> {
+    const all = { VIEW_TOKEN, RULES: {}, ...variables, ...changed };
+    worker = await startDeployedWorker(ADMIN_TOKEN, all, undefined, false, CODE, storageFolder);
+  }
+
   beforeAll(async () => {
-    worker = await startDeployedWorker(
-      ADMIN_TOKEN,
-      { VIEW_TOKEN, RULES: {}, ...variables },
-      undefined,
-      false,
-      CODE,
-    );
+    storageFolder = await mkdtemp(join(tmpdir(), "onecount-shop-"));
+    await deploy();
   });
-  afterAll(() => worker?.stop());
+  afterAll(async () => {
+    await worker?.stop();
+    await rm(storageFolder, { recursive: true, force: true });
+  });
 
   const callApi: Shop["callApi"] = async (route, body) => {
     const response = await fetch(`${worker.url}/_onecount/v1/${route}`, {
@@ -69,6 +87,8 @@ export function useShop(variables: object = {}): Shop {
   return {
     callApi,
     open,
+    request: async (path) => (await fetch(worker.url + path)).text(),
+    redeploy: (changed) => worker.stop().then(() => deploy(changed)),
     async bill(costs) {
       for (const [key, cost] of Object.entries(costs)) {
         await callApi("limit", { rule: "billed", key, cost });

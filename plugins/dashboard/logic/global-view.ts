@@ -20,7 +20,7 @@ import {
   type LimitedSetEntry,
 } from "../../metrics/logic/limited-client-set.ts";
 import { OUTCOMES } from "../../metrics/logic/messages.ts";
-import { isInGroup, type LimitedSummary, summarizeLimited } from "./limited-summary.ts";
+import { type GroupName, hasAttributes, type LimitedSummary, summarizeLimited } from "./limited-summary.ts";
 
 /** The denial rate is averaged over this time. */
 const RATE_WINDOW_MS = 5_000;
@@ -239,20 +239,9 @@ export class GlobalView {
     };
   }
 
-  /**
-   * Returns the hashes of a rule's limited clients that share these attributes, as in a group from
-   * `getTotals`.
-   * @param except hashes of clients that are listed individually
-   */
-  listGroupHashes(
-    rule: string,
-    common: CommonAttributes,
-    except: ReadonlySet<string>,
-    now: number,
-  ): readonly string[] {
-    return this.#listMembers(now)
-      .filter((entry) => !except.has(entry.hash) && isInGroup(entry, { rule, common }))
-      .map(({ hash }) => hash);
+  /** Returns the hashes of the limited clients that have a group's rule and attributes, whichever group they are in now. */
+  listSimilarHashes(group: GroupName, now: number): readonly string[] {
+    return this.#listMembers(now).flatMap((entry) => (hasAttributes(entry, group) ? entry.hash : []));
   }
 
   /** True if the client's next request would be denied. */

@@ -60,6 +60,8 @@ export interface ClientGroup {
   readonly rule: string;
   readonly common: CommonAttributes;
   readonly clients: number;
+  /** The known members. Clients of another group can have the same attributes. */
+  readonly hashes: readonly string[];
   /**
    * The number of members that were allowed for a long time before their first denial. They are probably
    * legitimate clients, and a sign that the limit is too low.
@@ -196,6 +198,7 @@ function buildGroups(members: readonly LimitedSetEntry[]): readonly ClientGroup[
       rule: group[0]?.texts[0] ?? "",
       common,
       clients: estimateCount(group),
+      hashes: group.map(({ hash }) => hash),
       regulars: estimateCount(group.filter(({ regular }) => regular > 0)),
       since: Math.min(...group.map(({ since }) => since)),
     });
@@ -228,11 +231,14 @@ function findMostCommon(members: readonly LimitedSetEntry[], known: CommonAttrib
   return best;
 }
 
+/** A group's rule and attributes identify it. */
+export type GroupName = Pick<ClientGroup, "rule" | "common">;
+
+export const isSameGroup = (a: GroupName, b: GroupName): boolean =>
+  a.rule === b.rule && GROUP_ATTRIBUTES.every((attribute) => a.common[attribute] === b.common[attribute]);
+
 /** True if a client has the rule and the common attributes of a group. */
-export const isInGroup = (
-  { texts }: LimitedSetEntry,
-  { rule, common }: Pick<ClientGroup, "rule" | "common">,
-): boolean =>
+export const hasAttributes = ({ texts }: LimitedSetEntry, { rule, common }: GroupName): boolean =>
   texts[0] === rule &&
   GROUP_ATTRIBUTES.every(
     (attribute, index) => common[attribute] === undefined || common[attribute] === texts[1 + index],

@@ -25,6 +25,9 @@ export function formatCurrentWindow(window: Window): string {
   if (unit === "forever") {
     return "in total";
   }
+  if (window.calendar?.unit === "day") {
+    return "today";
+  }
   return unit === undefined ? `in the last ${formatDuration(durationMs(window.windowMs))}` : `this ${unit}`;
 }
 

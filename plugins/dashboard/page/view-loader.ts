@@ -77,6 +77,19 @@ export class ViewLoader<Data> {
     }
   }
 
+  /** Loads the data for an export, and shows it too, so that the view does not differ from the file. */
+  async loadNow(): Promise<Data> {
+    const startedAt = this.#now();
+    const data = await this.#source.load();
+    this.#show(data, startedAt);
+    this.#onUpdate();
+    return data;
+  }
+
+  #show(data: Data, loadedAt: number): void {
+    [this.data, this.loadedAt, this.error] = [data, loadedAt, undefined];
+  }
+
   #noteChange(now: number): void {
     const version = this.#source.getVersion();
     if (version !== this.#version) {
@@ -96,7 +109,7 @@ export class ViewLoader<Data> {
     try {
       const data = await this.#source.load();
       const costMs = Math.max(LOAD_COST_MIN_MS, (1_000 * this.#source.countRows(data)) / ROWS_PER_SECOND);
-      [this.data, this.loadedAt, this.error] = [data, startedAt, undefined];
+      this.#show(data, startedAt);
       this.#paidAt = Math.max(this.#paidAt, startedAt) + costMs;
       this.#pauseMs = PAUSE_MS;
     } catch (error) {

@@ -1,6 +1,7 @@
 /**
  * Runs random actions of the dashboard, with the page's own code and hashed keys. After each, only the kind of entry that the
  * action names has changed, and every listed limit is the one that the next request gets, also after an edit of the window.
+ * `page-group-actions.test.ts` does the same for whole groups.
  *
  *    SEED=100 SEEDS=50 npm test -- page-actions
  */

@@ -206,9 +206,8 @@ describe.runIf(isFull)("an attack", () => {
     expect(isEstimate).toBe(false);
 
     const { rule = "", common = {} } = groups[0] ?? {};
-    const listedHashes = new Set(listed.map(({ hash }) => hash));
     const applyBulkChange = async (change: object): Promise<number> => {
-      const keys = page.getView().listGroupHashes(rule, common, listedHashes, now());
+      const keys = page.totals().groups[0]?.hashes ?? [];
       let all = 0;
       for (let from = 0; from < keys.length; from += BULK_CHANGE_MAX) {
         const part = { ...change, keys: keys.slice(from, from + BULK_CHANGE_MAX) };

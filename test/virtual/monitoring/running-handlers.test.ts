@@ -5,7 +5,7 @@ import { ADMIN_TOKEN } from "../support/front-ends.ts";
 import { StatusPage } from "../support/status-page.ts";
 
 describe("a slow handler under an open dashboard", () => {
-  async function start(path: string) {
+  async function start(path: `/${string}`) {
     const site = await deploy({
       env: { ADMIN_TOKEN },
       worker: ({ createLimiter, load, sleep }) => {
@@ -37,7 +37,7 @@ describe("a slow handler under an open dashboard", () => {
   it.each([
     ["a rule", "/*"],
     ["no rule", "/other"],
-  ])("is counted once if it calls the limiter after 1.5 s, and matches %s", async (_, path) => {
+  ] as const)("is counted once if it calls the limiter after 1.5 s, and matches %s", async (_, path) => {
     const { site, isolate, countRequests } = await start(path);
     const responses = [];
     for (let sent = 0; sent < 10; sent += 1) {

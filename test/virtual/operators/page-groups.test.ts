@@ -19,10 +19,10 @@ import { StatusPage } from "../support/status-page.ts";
 const access = { base: `${API_URL}/`, token: ADMIN_TOKEN };
 const get = (route: string) => fetchRoute(access, route);
 
-async function start(rules: Rules) {
+async function start(rules: Rules, env: object = {}) {
   const site = await deploy({
     rules,
-    env: { ADMIN_TOKEN },
+    env: { ADMIN_TOKEN, ...env },
     worker({ createLimiter, load, rules }) {
       const limiter = createLimiter({ rules, plugins: [load("dashboard").dashboard] });
       return { limiter, ...limiter.protect(() => new Response("ok")) };
@@ -34,13 +34,38 @@ async function start(rules: Rules) {
   onTestFinished(() => void vi.unstubAllGlobals());
   const page = new StatusPage(site);
   await page.connect();
-  return { site, page, ...frontEnds };
+
+  /** Returns the number of clients that the action has changed. */
+  async function act(action: Omit<GroupAction, "rule" | "common">, common = {}): Promise<number> {
+    await page.watch(3);
+    const store: ActionStore = {
+      state: page.state,
+      now: site.now,
+      operator: "",
+      searchedKeys: new Map(),
+      requireAccess: () => access,
+      update: () => {},
+    };
+    const hashes = await loadGroupMembers(page.state, get, { rule: "site", common }, site.now);
+    await changeGroup(store, { rule: "site", common, ...action }, hashes, () => {});
+    await page.watch(3);
+    return hashes.length;
+  }
+
+  /** Returns the number of clients in each row of the Bans view. */
+  async function countBanRows(): Promise<number[]> {
+    const { rows } = await createListSource(page.state, get, "blocks", undefined).load();
+    return buildBanRows(page.state, rows, page.model.activeChanges, site.now).map(({ target }) =>
+      "hashes" in target ? target.hashes.length : 1,
+    );
+  }
+  return { site, page, act, countBanRows, ...frontEnds };
 }
 
 it.each([3_600, "forever"] as const)(
   "a group's ban of %s is set and lifted, and its members keep their own bans",
   async (seconds) => {
-    const { site, page, fetch, code, http, list } = await start({
+    const { site, act, countBanRows, fetch, code, http, list } = await start({
       site: { match: { path: "/" }, limit: 1, window: "1d" },
     });
     for (let sent = 0; sent < 3 * 40; sent += 1) {
@@ -54,29 +79,8 @@ it.each([3_600, "forever"] as const)(
     await code("block", "site", "203.0.113.4", "30m", { reason: "short" });
     await site.advance(2 * MINUTE);
 
-    const group = { rule: "site", common: {} };
-    async function act(action: Omit<GroupAction, "rule" | "common">): Promise<number> {
-      await page.watch(3);
-      const store: ActionStore = {
-        state: page.state,
-        now: site.now,
-        operator: "",
-        searchedKeys: new Map(),
-        requireAccess: () => access,
-        update: () => {},
-      };
-      const hashes = await loadGroupMembers(page.state, get, group, site.now);
-      await changeGroup(store, { ...group, ...action }, hashes, () => {});
-      await page.watch(3);
-      return hashes.length;
-    }
-
     expect(await act({ what: "block", seconds })).toBe(36);
-    const { rows } = await createListSource(page.state, get, "blocks", undefined).load();
-    const shown = buildBanRows(page.state, rows, page.model.activeChanges, site.now);
-    expect(shown.map(({ target }) => ("hashes" in target ? target.hashes.length : 1))).toEqual([
-      36, 1, 1, 1, 1,
-    ]);
+    expect(await countBanRows()).toEqual([36, 1, 1, 1, 1]);
 
     expect(await act({ what: "unban" })).toBe(36);
     expect((await list("blocks", "rule=site")).map(({ reason }) => reason).sort()).toEqual([
@@ -87,6 +91,29 @@ it.each([3_600, "forever"] as const)(
     ]);
   },
 );
+
+it("a group without common attributes leaves the members of another group alone", async () => {
+  const { site, page, act, countBanRows, fetch } = await start(
+    { site: { match: { path: "/*" }, limit: 1, window: "1d" } },
+    { KEY_DISPLAY: "masked" },
+  );
+  for (let sent = 0; sent < 3 * 40; sent += 1) {
+    const client = sent % 40;
+    await fetch("/", { ip: client < 30 ? `203.0.113.${client}` : `198.51.${client}.1` });
+  }
+  await site.advance(MINUTE);
+
+  expect(await act({ what: "block", seconds: "forever" })).toBe(10);
+  expect(page.rows.map(({ status }) => status)).toEqual(["over", "banned"]);
+
+  expect(await act({ what: "unban" })).toBe(10);
+  expect(await act({ what: "block", seconds: "forever" }, { network: "ip=203.0.113.*" })).toBe(30);
+  expect(await act({ what: "block", seconds: "forever" })).toBe(10);
+  expect(await countBanRows()).toEqual([10, 30]);
+
+  expect(await act({ what: "unban" })).toBe(10);
+  expect(await countBanRows()).toEqual([30]);
+});
 
 it("a change of one plan counts only that plan's customers as affected", async () => {
   const limits = { pro: 1_000, max: "unlimited" } as const;

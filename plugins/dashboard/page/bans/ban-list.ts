@@ -7,13 +7,14 @@ import type { ManualChangeView } from "../../../../shared/protocol/manual-change
 import { WHOLE_SITE } from "../../../../shared/rules/lists/site-bans.ts";
 import { reviveUnlimited } from "../../../../shared/unlimited.ts";
 import { type ActiveManualChange, getChangeEnd } from "../../logic/global-view.ts";
-import type { ClientGroup } from "../../logic/limited-summary.ts";
+import { type ClientGroup, type GroupName, isSameGroup } from "../../logic/limited-summary.ts";
 import { listDenialPeriods } from "../clients/denial-history.ts";
 import type { SelectedClient } from "../clients/selected-client.ts";
 import type { State } from "../stream/state.ts";
 import type { GetRoute, ViewSource } from "../view-loader.ts";
 import { parseClientName } from "./site-ban.ts";
 
+/** A list has only this many pages, until the operator asks for all of them. */
 const PAGES_MAX = 10;
 
 /** A hub reads ahead for each page, and a client can have an entry for each of its plans. */
@@ -62,11 +63,13 @@ export const createListSource = (
   get: GetRoute,
   name: ListName,
   rule: string | undefined,
+  wantsAll = (): boolean => false,
 ): ViewSource<LoadedList> => ({
   async load() {
     // Site-wide bans apply under every rule.
     const rules = name === "blocks" && rule !== undefined ? [WHOLE_SITE, rule] : [rule];
-    const lists = await Promise.all(rules.map((each) => fetchList(get, name, each)));
+    const pagesMax = wantsAll() ? Number.POSITIVE_INFINITY : PAGES_MAX;
+    const lists = await Promise.all(rules.map((each) => fetchList(get, name, each, pagesMax)));
     return { rows: lists.flatMap(({ rows }) => rows), isComplete: lists.every((list) => list.isComplete) };
   },
   countRows: ({ rows }) => ROWS_PER_ENTRY * rows.length,
@@ -77,7 +80,7 @@ async function fetchList(
   get: GetRoute,
   name: ListName,
   rule: string | undefined,
-  pagesMax = PAGES_MAX,
+  pagesMax: number,
 ): Promise<LoadedList> {
   // A client has an entry for each plan with its own counter, and an action applies to all of them.
   const rows = new Map<string, BanRow>();
@@ -129,13 +132,20 @@ const listGroupBans = ({ everywhere }: State): readonly ManualChangeView[] =>
   everywhere.listChanges().filter(({ what, clients }) => what === "block" && clients !== undefined);
 
 /** True if one of the bans of groups has set this entry. */
-const isGroupBan = ({ rule, until, at = 0 }: BanRow, groupBans: readonly ManualChangeView[]): boolean =>
+const isGroupBan = (
+  { rule, until, at = 0, author }: BanRow,
+  groupBans: readonly ManualChangeView[],
+): boolean =>
   groupBans.some(
     (ban) =>
       ban.rule === rule &&
+      [author?.by, "you"].includes(ban.by) &&
       Math.abs(until - getChangeEnd(ban)) <= GROUP_SLACK_MS &&
       Math.abs(at - ban.at) <= GROUP_SLACK_MS,
   );
+
+const listMembers = (groups: readonly ClientGroup[], name: GroupName): readonly string[] =>
+  groups.find((group) => isSameGroup(group, name))?.hashes ?? [];
 
 /**
  * Returns the hashes to which every action on a group applies. It leaves out the clients that have their own row, under Clients
@@ -144,12 +154,12 @@ const isGroupBan = ({ rule, until, at = 0 }: BanRow, groupBans: readonly ManualC
 export async function loadGroupMembers(
   state: State,
   get: GetRoute,
-  { rule, common }: Pick<ClientGroup, "rule" | "common">,
+  group: GroupName,
   now: number,
 ): Promise<readonly string[]> {
   const { everywhere } = state;
-  const individuals = new Set(everywhere.getTotals(now).listed.map(({ hash }) => hash));
-  const members = everywhere.listGroupHashes(rule, common, individuals, now);
+  const { rule } = group;
+  const members = listMembers(everywhere.getTotals(now).groups, group);
   const { rows } = await fetchList(get, "blocks", rule, Number.POSITIVE_INFINITY);
 
   const groupBans = listGroupBans(state);
@@ -161,6 +171,34 @@ export async function loadGroupMembers(
 
   const leftOut = new Set([...ownBans, ...singleBans.map(fromChange)].map(({ id }) => id));
   return members.filter((hash) => !leftOut.has(`${rule} ${hash}`));
+}
+
+type GroupChange = ActiveManualChange & GroupName;
+
+/**
+ * Returns each change of a group with the clients that it may have reached. No client belongs to two changes.
+ * @param includesRegrouped true to add the clients that have left a group, to the most specific change that they match
+ */
+function assignClients(
+  { everywhere }: State,
+  changes: readonly ActiveManualChange[],
+  includesRegrouped: boolean,
+  now: number,
+): readonly (readonly [GroupChange, readonly string[]])[] {
+  const specificFirst = changes
+    .filter((change): change is GroupChange => change.common !== undefined)
+    .sort((a, b) => Object.keys(b.common).length - Object.keys(a.common).length);
+  const groups = specificFirst.length === 0 ? [] : everywhere.getTotals(now).groups;
+  const assigned = new Set(specificFirst.flatMap((change) => listMembers(groups, change)));
+
+  return specificFirst.map((change) => {
+    const similar = includesRegrouped ? everywhere.listSimilarHashes(change, now) : [];
+    const regrouped = similar.filter((hash) => !assigned.has(hash));
+    for (const hash of regrouped) {
+      assigned.add(hash);
+    }
+    return [change, [...listMembers(groups, change), ...regrouped]];
+  });
 }
 
 /**
@@ -178,26 +216,28 @@ export function buildBanRows(
   const rows = new Map(
     (listed ?? singles.map(fromChange)).filter(({ until }) => until > now).map((row) => [row.id, row]),
   );
-  const except = new Set(singles.map(({ hash }) => hash));
   const groupBans = listGroupBans(state);
-  const groups = changes.flatMap((change): readonly BanRow[] => {
-    const { rule, common } = change;
-    if (common === undefined) {
-      return [];
-    }
-    // A client with a ban of its own keeps its row. Otherwise removing the group's ban would lift that one too.
-    const hasOwnBan = (hash: string): boolean => {
-      const row = rows.get(`${rule} ${hash}`);
-      return row !== undefined && !isGroupBan(row, groupBans);
-    };
-    const similar = state.everywhere
-      .listGroupHashes(rule, common, except, now)
-      .filter((hash) => !hasOwnBan(hash));
-    const reasons = new Set(similar.flatMap((hash) => rows.get(`${rule} ${hash}`)?.reason ?? []));
-    const reason = [...reasons].join("; ") || undefined;
-    const hashes = listed === undefined ? similar : similar.filter((hash) => rows.delete(`${rule} ${hash}`));
-    return hashes.length === 0 ? [] : [{ ...fromChange(change), target: { common, hashes }, reason }];
-  });
+
+  // A client with a ban of its own keeps its row. Otherwise removing the group's ban would lift that one too.
+  const singleIds = new Set(singles.map((change) => fromChange(change).id));
+  const isBannedInGroup = (id: string): boolean => {
+    const row = rows.get(id);
+    return !singleIds.has(id) && (row === undefined ? listed === undefined : isGroupBan(row, groupBans));
+  };
+
+  const groups = assignClients(state, changes, listed !== undefined, now).flatMap(
+    ([change, clients]): readonly BanRow[] => {
+      const hashes = clients.filter((hash) => isBannedInGroup(`${change.rule} ${hash}`));
+      const ids = hashes.map((hash) => `${change.rule} ${hash}`);
+      const reason = [...new Set(ids.flatMap((id) => rows.get(id)?.reason ?? []))].join("; ") || undefined;
+      for (const id of ids) {
+        rows.delete(id);
+      }
+      return hashes.length === 0
+        ? []
+        : [{ ...fromChange(change), target: { common: change.common, hashes }, reason }];
+    },
+  );
   return [...groups, ...rows.values()].sort((a, b) => (b.at ?? 0) - (a.at ?? 0));
 }
 

@@ -1,7 +1,7 @@
 /** Builds the rows of the table of clients: the limited clients, and then those nearest to their limit. Pure. */
 import { type ClientState, getClientState, getUsedFraction } from "../../../../shared/client-status.ts";
 import type { ActiveManualChange } from "../../logic/global-view.ts";
-import type { OutlierReason } from "../../logic/limited-summary.ts";
+import { type GroupName, isSameGroup, type OutlierReason } from "../../logic/limited-summary.ts";
 import type { ClientRow, Overview } from "../snapshot.ts";
 import type { State } from "../stream/state.ts";
 import { ClientViews } from "./client-views.ts";
@@ -33,14 +33,11 @@ export interface TableRow {
 /** Returns the active ban of a group, if there is one. */
 export const findGroupBan = (
   active: Iterable<ActiveManualChange>,
-  group: Pick<GroupLine, "rule" | "common">,
+  group: GroupName,
 ): ActiveManualChange | undefined =>
   Array.from(active).find(
     ({ what, rule, common }) =>
-      what === "block" &&
-      rule === group.rule &&
-      common !== undefined &&
-      Object.entries(common).every(([name, value]) => group.common[name as keyof typeof common] === value),
+      what === "block" && common !== undefined && isSameGroup({ rule, common }, group),
   );
 
 /** @param snapshot the busiest clients; `undefined` for a time in the past, of which only rejections are known */
@@ -51,7 +48,7 @@ export function buildTableRows(
 ): readonly TableRow[] {
   const views = snapshot && new ClientViews(state, snapshot.now);
   const limited = lines.map((line) =>
-    line.kind === "client" ? buildLimitedRow(line, views) : buildGroupRow(line, views, state, lines),
+    line.kind === "client" ? buildLimitedRow(line, views) : buildGroupRow(line, views),
   );
   if (snapshot === undefined || views === undefined) {
     return limited;
@@ -102,14 +99,9 @@ function buildLimitedRow({ id, row, why: reason }: ClientLine, views: ClientView
   };
 }
 
-function buildGroupRow(
-  group: GroupLine,
-  views: ClientViews | undefined,
-  state: State,
-  lines: readonly LimitedLine[],
-): TableRow {
+function buildGroupRow(group: GroupLine, views: ClientViews | undefined): TableRow {
   const ban = findGroupBan(views?.activeBans.values() ?? [], group);
-  const banned = ban?.clients ?? views?.announced.countInGroup(state, group, lines) ?? 0;
+  const banned = ban?.clients ?? views?.announced.countInGroup(group) ?? 0;
   const status = ban !== undefined || banned > 0 ? "banned" : "over";
   return {
     id: group.id,

@@ -22,7 +22,7 @@ const RATE_MS = 5_000;
 /** Returns `undefined` if the demand is unknown. */
 export function getForecast(row: LimitedRow, now: number): UnblockForecast | undefined {
   const { quota: clientQuota, perSecond, denied, since, last, blocked } = row;
-  if (clientQuota === undefined || isConcurrencyLimit(clientQuota.algorithm)) {
+  if (clientQuota === undefined || clientQuota.isWindowUnknown || isConcurrencyLimit(clientQuota.algorithm)) {
     return undefined;
   }
   // A region's `perSecond` is not updated until its next report, which may be long after the client has

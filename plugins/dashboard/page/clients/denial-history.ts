@@ -41,10 +41,15 @@ export interface ClientDenialPeriod extends SelectedClient {
   readonly siteKeys?: readonly string[] | undefined;
 }
 
+export interface ClientQuota extends LiveRule {
+  /** True if the client's plan is unknown, and may have another window than its rule. */
+  readonly isWindowUnknown?: boolean;
+}
+
 /** A client that is limited now. */
 export interface LimitedRow extends ClientDenialPeriod {
   /** The client's limit, including a manual change. */
-  readonly quota: LiveRule | undefined;
+  readonly quota: ClientQuota | undefined;
   /** When the client may retry, as Unix time in milliseconds; 0 if unknown. */
   readonly until: number;
   /** The active manual ban, if there is one. */
@@ -309,9 +314,14 @@ export function listNetworkBanned(state: State, now: number): readonly ClientDen
 export function createQuotaLookup(
   state: State,
   now: number,
-): (client: Pick<ClientDenialPeriod, "version" | "rule" | "hash" | "limit">) => LiveRule | undefined {
+): (client: Pick<ClientDenialPeriod, "version" | "rule" | "hash" | "limit">) => ClientQuota | undefined {
   const byName = new Map(
     Array.from(state.rules.values()).flatMap((rule) => (rule.plan === undefined ? [[rule.name, rule]] : [])),
+  );
+  const withSeveralWindows = new Set(
+    state.deployed.flatMap(({ name, calendar }) =>
+      calendar?.unit === byName.get(name)?.calendar?.unit ? [] : name,
+    ),
   );
   const overrides = new Map(
     state.everywhere
@@ -322,7 +332,15 @@ export function createQuotaLookup(
   );
   return ({ version, rule, hash, limit }) => {
     const quota = state.rules.get(version) ?? byName.get(rule);
-    return quota && { ...quota, limit: overrides.get(`${rule} ${hash}`) ?? limit ?? quota.limit };
+    const override = overrides.get(`${rule} ${hash}`);
+    if (quota === undefined || override !== undefined || !withSeveralWindows.has(rule)) {
+      return quota && { ...quota, limit: override ?? limit ?? quota.limit };
+    }
+
+    // A denial period has the client's limit, and only the set of limited clients has its plan.
+    const { ruleLimit } = state.everywhere.findLimited(hash ?? "") ?? {};
+    const plan = ruleLimit && ruleLimit.limit === limit ? state.rules.get(ruleLimit.variantId) : undefined;
+    return { ...(plan ?? quota), limit: limit ?? quota.limit, isWindowUnknown: plan === undefined };
   };
 }
 

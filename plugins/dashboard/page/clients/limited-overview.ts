@@ -13,7 +13,6 @@ import { epochMs } from "../../../../shared/time.ts";
 import type { LimitedSetEntry } from "../../../metrics/logic/limited-client-set.ts";
 import {
   type ClientGroup,
-  isInGroup,
   type LimitedSummary,
   type OutlierReason,
   summarizeLimited,
@@ -87,20 +86,8 @@ export function getCurrentOverview(
   const hasTotals = missing.length < REGIONS.length;
   const isKnown = hasTotals || rows.length > 0 || now - state.beganAt > HUB_REPLY_MS;
   const summary = hasTotals ? totals : summarizeRows(rows, now);
-  const listMembers = (group: ClientGroup): readonly LimitedRow[] => {
-    if (!hasTotals) {
-      return filterByGroup(rows, group);
-    }
-    const hashes = new Set(state.everywhere.listGroupHashes(group.rule, group.common, new Set(), now));
-    return rows.filter(({ rule, hash }) => rule === group.rule && hashes.has(hash ?? ""));
-  };
   return {
-    ...buildLimitedOverview(
-      summary,
-      createRowLookup(state, rows, now, summary.listed),
-      listMembers,
-      ruleFilter,
-    ),
+    ...buildLimitedOverview(summary, createRowLookup(state, rows, now, summary.listed), rows, ruleFilter),
     ...(!isKnown && { clients: undefined }),
     deniedPerSecond,
     isAtLeast: hasTotals ? missing.length > 0 : rows.length >= HUB_LIST_MAX,
@@ -121,7 +108,7 @@ export function getPastOverview(
     ...buildLimitedOverview(
       summarizeRows(rows, to),
       ({ rule, hash }) => byClient.get(getClientId({ rule, hash })),
-      (group) => filterByGroup(rows, group),
+      rows,
       ruleFilter,
     ),
     isAtLeast: isTruncated || rows.length >= HUB_LIST_MAX,
@@ -134,7 +121,7 @@ const getClientId = ({ rule, hash }: { readonly rule: string; readonly hash: str
 function buildLimitedOverview(
   { clients, isEstimate, rules, listed: individuals, groups, unlistedCount }: LimitedSummary,
   getRow: (client: LimitedSummary["listed"][number]) => LimitedRow | undefined,
-  listMembers: (group: ClientGroup) => readonly LimitedRow[],
+  rows: readonly LimitedRow[],
   ruleFilter: string | undefined,
 ): Pick<LimitedOverview, "clients" | "isEstimate" | "rules" | "lines" | "more"> {
   const isShown = ({ rule }: { readonly rule: string }): boolean =>
@@ -143,11 +130,16 @@ function buildLimitedOverview(
     const row = getRow(client);
     return row === undefined ? [] : [{ kind: "client", id: getClientId(client), row, why: client.reason }];
   });
-  const individualIds = new Set(individuals.map(getClientId));
   const groupLines = groups.filter(isShown).map((group): GroupLine => {
     const id = `${group.rule} ${JSON.stringify(group.common)}`;
-    const [first, ...others] = listMembers(group).filter((row) => !individualIds.has(getClientId(row)));
-    const isShared = others.every(({ quota }) => quota?.limit === first?.quota?.limit);
+    const members = new Set(group.hashes);
+    const [first, ...others] = rows.filter(
+      ({ rule, hash, key }) => rule === group.rule && members.has(hash ?? key),
+    );
+    const isShared = others.every(
+      ({ quota }) =>
+        quota?.limit === first?.quota?.limit && quota?.calendar?.unit === first?.quota?.calendar?.unit,
+    );
     return { ...group, kind: "group", id, quota: isShared ? first?.quota : undefined };
   });
   const ruleClients = rules.find(({ rule }) => rule === ruleFilter)?.clients ?? 0;
@@ -223,9 +215,6 @@ function createRowLookup(
 /** Builds the totals from the listed clients, for when no region reports totals. */
 const summarizeRows = (rows: readonly LimitedRow[], now: number): LimitedSummary =>
   summarizeLimited(toSetEntries(rows), epochMs(now));
-
-const filterByGroup = (rows: readonly LimitedRow[], group: ClientGroup): readonly LimitedRow[] =>
-  toSetEntries(rows).flatMap((entry, index) => (isInGroup(entry, group) ? (rows[index] ?? []) : []));
 
 function toSetEntries(rows: readonly LimitedRow[]): readonly LimitedSetEntry[] {
   const ids = new Map<string, number>();

@@ -27,7 +27,7 @@ import {
   formatTimeOfDay,
   formatUntil,
 } from "../phrases.ts";
-import type { ViewLoader } from "../view-loader.ts";
+import type { GetRoute, ViewLoader } from "../view-loader.ts";
 import { StatusPill } from "./clients.tsx";
 import { Card, type Column, Empty, Key, Pill, sortRows, Table, useShownRows, useSorting } from "./common.tsx";
 import { type Dashboard, useDashboard } from "./context.ts";
@@ -79,11 +79,13 @@ const describeTarget = ({ target, shownAs, typedKey }: BanRow): string =>
     : pluralize(target.hashes.length, "similar client");
 
 /** Loads a list. The operator's own commands show at once, whatever the loader's budget. */
-function useList(name: ListName): ViewLoader<LoadedList> {
+function useList(name: ListName): readonly [loader: ViewLoader<LoadedList>, loadAll: () => void] {
   const { store } = useDashboard();
   const { state, ui } = store;
+  const get: GetRoute = (route) => fetchRoute(store.requireAccess(), route);
+  const wantsAll = useRef(false);
   const loader = useViewLoader(name, () =>
-    createListSource(state, (route) => fetchRoute(store.requireAccess(), route), name, ui.ruleFilter),
+    createListSource(state, get, name, ui.ruleFilter, () => wantsAll.current),
   );
 
   const shownCommands = useRef(state.ownCommands);
@@ -93,7 +95,13 @@ function useList(name: ListName): ViewLoader<LoadedList> {
       loader.refresh();
     }
   });
-  return loader;
+
+  const loadAll = (): void => {
+    wantsAll.current = true;
+    loader.refresh();
+    store.renderNow();
+  };
+  return [loader, loadAll];
 }
 
 /** Finds the hashes of a key under all rules, and remembers the key for their rows. */
@@ -175,7 +183,7 @@ function ListCard({ name }: { readonly name: ListName }): VNode {
   const [sorting, setSorting] = useSorting();
   const [filter, setFilter] = useState("");
   const [isAdding, setAdding] = useState(false);
-  const loader = useList(name);
+  const [loader, loadAll] = useList(name);
   const { error } = loader;
   const list = error === undefined ? loader.data : undefined;
 
@@ -198,6 +206,7 @@ function ListCard({ name }: { readonly name: ListName }): VNode {
 
   const columns = buildColumns(dashboard, name, list);
   const [shown, moreButton] = useShownRows(rows.length);
+  const isPartial = list?.isComplete === false;
   const hasFilterField = filter !== "" || (all?.length ?? 0) > 0;
 
   return (
@@ -218,8 +227,18 @@ function ListCard({ name }: { readonly name: ListName }): VNode {
     >
       {isAdding && <NewBan onClose={() => setAdding(false)} />}
       {error && <LoadError error={error} />}
+      {isPartial && (
+        <div class="card-body">
+          <div id={`${id}-partial`} class="callout">
+            <p>Only {pluralize(list.rows.length, noun)} are loaded. Filtering and sorting miss the others.</p>
+            <button type="button" aria-busy={loader.isLoading} onClick={loadAll}>
+              Load all {noun}s
+            </button>
+          </div>
+        </div>
+      )}
       {rows.length === 0 ? (
-        <EmptyList name={name} total={all?.length} error={error} lookup={lookup} />
+        <EmptyList name={name} total={all?.length} {...{ error, lookup, isPartial }} />
       ) : (
         <Table
           id={id}
@@ -231,11 +250,10 @@ function ListCard({ name }: { readonly name: ListName }): VNode {
           getKey={(row) => row.id}
         />
       )}
-      {(moreButton || list?.isComplete === false) && (
+      {moreButton && (
         <p class="footnote">
-          Showing {formatCount(shown)} of {list?.isComplete === false && "more than "}
-          {pluralize(rows.length, noun)}.{" "}
-          {moreButton || "To see the others, select a rule, or run onecount export."}
+          Showing {formatCount(shown)} of {isPartial && "at least "}
+          {pluralize(rows.length, noun)}. {moreButton}
         </p>
       )}
     </Card>
@@ -282,9 +300,11 @@ interface EmptyListProps {
   readonly total: number | undefined;
   readonly error: string | undefined;
   readonly lookup: Lookup;
+  /** True if some entries are not loaded. */
+  readonly isPartial: boolean;
 }
 
-function EmptyList({ name, total, error, lookup }: EmptyListProps): VNode {
+function EmptyList({ name, total, error, lookup, isPartial }: EmptyListProps): VNode {
   const { state } = useDashboard().store;
   const { noun, howTo } = TEXTS[name];
 
@@ -296,6 +316,9 @@ function EmptyList({ name, total, error, lookup }: EmptyListProps): VNode {
   }
   if (total > 0 && lookup.error !== undefined) {
     return <Empty title="The search failed">{lookup.error}</Empty>;
+  }
+  if (isPartial) {
+    return <Empty title={`No loaded ${noun} matches`} />;
   }
   if (total > 0) {
     return (

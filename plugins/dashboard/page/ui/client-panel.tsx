@@ -76,11 +76,7 @@ function getClientUsage({ store, model }: Dashboard, client: SelectedClient): Cl
     return { row, account, quota: { ...withUnit(rule, account.unit), limit }, view };
   }
 
-  // A rejection states the client's limit, but not the window of its plan.
-  const hasOneWindow = store.state.deployed.every(
-    ({ name, calendar }) => name !== client.rule || calendar?.unit === rule?.calendar?.unit,
-  );
-  return { row, account, quota: hasOneWindow ? row?.quota : undefined, view };
+  return { row, account, quota: row?.quota?.isWindowUnknown ? undefined : row?.quota, view };
 }
 
 /** The keys with which the client's site-wide ban is set and lifted. */
@@ -375,7 +371,9 @@ function Timeline({ client }: { readonly client: SelectedClient }): VNode {
   return (
     <section>
       <h3>Timeline</h3>
-      {lines.length === 0 && <p class="hint">No rejections or manual changes in the last 7 days.</p>}
+      {lines.length === 0 && (
+        <p class="hint">No events in the last 7 days. Imports and changes from code are not shown.</p>
+      )}
       <ol id="timeline" class="timeline">
         {lines.map(({ id, kind, when, text }) => (
           <li key={id} class={kind}>

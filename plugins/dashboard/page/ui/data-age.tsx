@@ -8,7 +8,15 @@ import { useDashboard } from "./context.ts";
 /** @param id identifies the source. Another id starts another loader. */
 export function useViewLoader<Data>(id: string, createSource: () => ViewSource<Data>): ViewLoader<Data> {
   const { store } = useDashboard();
-  const loader = useMemo(() => new ViewLoader(createSource(), Date.now, () => store.renderNow()), [id]);
+  const loader = useMemo(
+    () =>
+      new ViewLoader(
+        createSource(),
+        () => Date.now(),
+        () => store.renderNow(),
+      ),
+    [id],
+  );
 
   // This runs after every render, and the dashboard renders at least once a second.
   useEffect(() => {

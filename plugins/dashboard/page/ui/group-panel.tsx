@@ -84,7 +84,7 @@ export function GroupPanel({ selected }: { readonly selected: GroupLine }): VNod
       <Facts
         facts={[
           ["Limited since", formatTimeOfDay(since, model.now)],
-          ["Limit", quota && formatQuota(quota)],
+          ["Limit", quota && !quota.isWindowUnknown && formatQuota(quota)],
           ["Request", common.path && formatKey(common.path)],
           ["User agent", common.agent && formatKey(common.agent)],
           ["Network", common.network && formatKey(common.network)],
@@ -123,7 +123,7 @@ function GroupForm({ what, group: { rule, common, clients }, onClose }: GroupFor
     return <p role="status">Loading…</p>;
   }
   if (hashes.length === 0) {
-    return <p class="callout">These clients are no longer limited, or have bans of their own.</p>;
+    return <p class="callout">These clients no longer form this group, or have bans of their own.</p>;
   }
   const isBan = what === "block";
   const [, verb, effect] = LABELS[what];

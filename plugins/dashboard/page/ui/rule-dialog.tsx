@@ -5,6 +5,7 @@ import { formatKey } from "../../../../shared/keys/display.ts";
 import type { AttributedRuleChange } from "../../../../shared/protocol/manual-change.ts";
 import { LIMIT_MAX } from "../../../../shared/rules/bounds/limit-max.ts";
 import { formatDuration } from "../../../../shared/time.ts";
+import { isUnlimited } from "../../../../shared/unlimited.ts";
 import type { LiveRule } from "../../../api/logic/dashboard-stream.ts";
 import {
   getCurrentLimit,
@@ -14,7 +15,7 @@ import {
 } from "../../../api/logic/plan-limits.ts";
 import { changeRule, type UnconfirmedRuleChange } from "../admin.ts";
 import { formatCount, pluralize } from "../format.ts";
-import { formatAuthor, formatList, formatQuota, formatTimeOfDay } from "../phrases.ts";
+import { formatAuthor, formatList, formatPer, formatQuota, formatTimeOfDay } from "../phrases.ts";
 import { getRuleKey } from "../stream/state.ts";
 import { DURATIONS, ErrorText, handleSubmit, ignoreDoubleClick, OperatorField, Select } from "./common.tsx";
 import { type Dashboard, useDashboard, useTask } from "./context.ts";
@@ -195,7 +196,10 @@ function CurrentLimits({ target }: { readonly target: RuleOrPlan }): VNode {
     name === target.rule && (target.plan === undefined || plan === target.plan);
   const limits = deployed
     .filter(({ name, plan }) => isTarget(name, plan))
-    .map((rule) => `${formatQuota(rule)}${rule.plan === undefined ? "" : ` (${formatKey(rule.plan)})`}`);
+    .map(
+      (rule) =>
+        `${isUnlimited(rule.limit) ? "unlimited" : formatQuota(rule)}${rule.plan === undefined ? "" : ` (${formatKey(rule.plan)})`}`,
+    );
   const changes = model.ruleChanges.filter(({ rule, plan }) => isTarget(rule, plan));
 
   return (
@@ -285,6 +289,10 @@ interface ChangeInputsProps {
 
 function ChangeInputs({ fields, targets, edit }: ChangeInputsProps): VNode {
   const { kind, limit, banLength, seconds } = fields;
+  const target = targets[fields.target];
+  const rule = useDashboard().store.state.deployed.find(
+    ({ name, plan }) => name === target?.rule && plan === target.plan,
+  );
 
   return (
     <>
@@ -298,7 +306,7 @@ function ChangeInputs({ fields, targets, edit }: ChangeInputsProps): VNode {
       {kind === "limit" && (
         <div class="fields">
           <label class="field">
-            New limit
+            New limit {rule && formatPer(rule)}
             <input
               type="number"
               min={0}

@@ -10,7 +10,6 @@ import {
   type ClientUsage,
   type CustomerFilter,
   createUsageSource,
-  fetchUsage,
   filterUsage,
   getMonth,
   HASH_DIGITS_SHOWN,
@@ -129,7 +128,7 @@ function MonthUsage({
         />
         <div class="actions">
           <DataAge loader={loader} name="usage" />
-          <ExportButton query={query} filter={filter} />
+          <ExportButton loader={loader} query={query} filter={filter} />
         </div>
       </div>
       <Report key={route} loader={loader} query={query} filter={filter} />
@@ -138,12 +137,12 @@ function MonthUsage({
 }
 
 interface Selection {
+  readonly loader: ViewLoader<UsageReport>;
   readonly query: UsageQuery;
   readonly filter: CustomerFilter & Lookup;
 }
 
-function ExportButton({ query, filter }: Selection): VNode {
-  const { store } = useDashboard();
+function ExportButton({ loader, query, filter }: Selection): VNode {
   const task = useTask("The export failed");
 
   const download = async (): Promise<void> => {
@@ -151,7 +150,7 @@ function ExportButton({ query, filter }: Selection): VNode {
       throw new Error(filter.error);
     }
     // The report on the page can be several minutes old.
-    const report = await fetchUsage((route) => fetchRoute(store.requireAccess(), route), query);
+    const report = await loader.loadNow();
     const href = URL.createObjectURL(
       new Blob([toExcelCsv(filterUsage(report, filter))], { type: "text/csv" }),
     );
@@ -177,11 +176,7 @@ function ExportButton({ query, filter }: Selection): VNode {
   );
 }
 
-function Report({
-  loader: { data: report, error },
-  query,
-  filter,
-}: Selection & { readonly loader: ViewLoader<UsageReport> }): VNode {
+function Report({ loader: { data: report, error }, query, filter }: Selection): VNode {
   const { from } = query;
   const summary = useMemo(
     () => report && summarizeUsage(filterUsage(report, filter).usage, report.usage, query),

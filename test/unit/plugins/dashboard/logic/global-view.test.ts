@@ -90,7 +90,7 @@ it("counts limited clients only under the current rule versions, because a chang
     numbers,
   });
   expect(view.getTotals(T0)).toMatchObject({ clients: 2, rules: [{ rule: "search", clients: 2 }] });
-  expect(view.listGroupHashes("search", {}, new Set([hashes[0] ?? ""]), T0)).toEqual([hashes[1]]);
+  expect(view.listSimilarHashes({ rule: "search", common: {} }, T0)).toEqual(hashes.slice(0, 2));
   expect(hashes.map((hash) => view.isLimited(hash, T0))).toEqual([true, true, false]);
   view.onMessage({ kind: "hello", mayChange: true, now: T0, pop: "LHR", rules: rules.slice(0, 1) });
   expect(view.getTotals(T0).clients).toBe(1);

@@ -224,7 +224,9 @@ describe("the summary of an attack", () => {
     const customer = { client: 5_000, rule: "api", path: "GET /v1/orders", agent: "acme/2" };
     const { clients, groups, listed } = summarizeAttack([customer], botnet);
     expect(clients).toBe(1_800);
-    expect(groups).toEqual([{ rule: "search", common: botnet, clients: 1_799, regulars: 0, since: at(100) }]);
+    expect(groups).toMatchObject([
+      { rule: "search", common: botnet, clients: 1_799, regulars: 0, since: at(100) },
+    ]);
     expect(listed).toMatchObject([{ rule: "api", denied: 40, reason: "most" }]);
   });
 

@@ -19,7 +19,11 @@ const createRow = (hash: string, until: number): BanRow => ({
 
 it("keeps a client with a longer ban out of its group's row", () => {
   const state = {
-    everywhere: { listGroupHashes: () => ["a", "b"], listChanges: () => [group] },
+    everywhere: {
+      getTotals: () => ({ groups: [] }),
+      listSimilarHashes: () => ["a", "b"],
+      listChanges: () => [group],
+    },
   } as unknown as State;
   const group: ActiveManualChange = {
     what: "block",
