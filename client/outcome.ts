@@ -197,6 +197,8 @@ export type Usage =
       readonly anchor?: string;
       /** Present if the rule had too many clients, so that a client's usage may be too low. */
       readonly incomplete?: string;
+      /** Present if the request has a `cursor`: the cursor of the next page, or `null` on the last page. */
+      readonly cursor?: string | null;
     }
   | Failed;
 

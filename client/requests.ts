@@ -69,6 +69,8 @@ export interface UsageRequest {
   readonly anchor?: string | number | undefined;
   /** With `by: "period"`: any time in the period to report. Defaults to now. */
   readonly at?: string | number | undefined;
+  /** Fetches a large report in pages: `"start"`, and then the `cursor` of the previous page. */
+  readonly cursor?: string | undefined;
 }
 
 /** A temporary change to a rule, for all of its clients. It replaces the previous change. */

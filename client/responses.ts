@@ -178,7 +178,7 @@ const readOptionalAmounts = ({
 });
 
 export function parseUsage(body: unknown): Usage {
-  const { usage, differs, pending, incomplete, anchor } = isObject(body) ? body : {};
+  const { usage, differs, pending, incomplete, anchor, cursor } = isObject(body) ? body : {};
   if (!Array.isArray(usage) || !usage.every(isUsed)) {
     return createFailure("server", "the response has no usage report");
   }
@@ -197,6 +197,7 @@ export function parseUsage(body: unknown): Usage {
     ...(typeof pending === "number" && { pending }),
     ...(typeof incomplete === "string" && { incomplete }),
     ...(typeof anchor === "string" && { anchor }),
+    ...((typeof cursor === "string" || cursor === null) && { cursor }),
   };
 }
 

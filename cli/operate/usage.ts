@@ -2,12 +2,25 @@
 
 import * as v from "valibot";
 import { INVOICE_FIELDS, toCsv } from "../../plugins/api/monitoring/usage-csv.ts";
-import { COMMON_OPTIONS, callAndPrint, formatCommonHelp, READ_TOKENS } from "../remote/connection.ts";
+import { isTooLarge } from "../../plugins/usage/logic/too-large.ts";
+import {
+  COMMON_OPTIONS,
+  type CommonValues,
+  failCall,
+  formatCommonHelp,
+  formatLines,
+  parseResponse,
+  print,
+  READ_TOKENS,
+  sendToApi,
+} from "../remote/connection.ts";
 import { formatNumber } from "../terminal/columns.ts";
+import { formatJson } from "../terminal/json.ts";
 import { parseOptions } from "../terminal/run.ts";
 import { readKey, refuseOthers, requireArgument } from "./arguments.ts";
 import { findKey } from "./find-client.ts";
 import { formatRows } from "./format.ts";
+import { fetchPage, followPages, USAGE_PATH } from "./usage-pages.ts";
 
 const buildHelp = (
   usage: string,
@@ -49,9 +62,23 @@ const reportSchema = v.object({
 });
 type Report = v.InferOutput<typeof reportSchema>;
 
-function formatReport({ from, to, differs, pending, incomplete, anchor, usage }: Report): readonly string[] {
-  const sum = (field: "allowed" | "rejected"): string =>
-    formatNumber(usage.reduce((total, row) => total + row[field], 0));
+/** The fields of a report that describe all of its rows. */
+type Summary = Omit<Report, "usage"> & { readonly allowed: number; readonly rejected: number };
+
+/** @param before the summary of the earlier pages */
+function summarize({ usage, ...page }: Report, before?: Summary): Summary {
+  const differsBefore = before === undefined ? [] : before.differs;
+  return {
+    ...page,
+    differs: differsBefore && page.differs && [...new Set([...differsBefore, ...page.differs])].sort(),
+    pending: (before?.pending ?? 0) + (page.pending ?? 0) || undefined,
+    incomplete: page.incomplete ?? before?.incomplete,
+    allowed: usage.reduce((sum, { allowed }) => sum + allowed, before?.allowed ?? 0),
+    rejected: usage.reduce((sum, { rejected }) => sum + rejected, before?.rejected ?? 0),
+  };
+}
+
+function formatTable({ usage }: Report): readonly string[] {
   const hasEqualKeys = [...Map.groupBy(usage, ({ key }) => key).values()].some(
     (rows) => new Set(rows.map(({ hash }) => hash)).size > 1,
   );
@@ -69,9 +96,13 @@ function formatReport({ from, to, differs, pending, incomplete, anchor, usage }:
     ...Object.fromEntries(figures),
     HASH: ({ hash }) => (hasEqualKeys ? hash : undefined),
   });
+  return usage.length > 0 ? [...table, ""] : [];
+}
+
+function formatSummary(summary: Summary): readonly string[] {
+  const { from, to, allowed, rejected, differs, pending, incomplete, anchor } = summary;
   return [
-    ...(usage.length > 0 ? [...table, ""] : []),
-    `From ${from} to ${to}: ${sum("allowed")} allowed, ${sum("rejected")} rejected.`,
+    `From ${from} to ${to}: ${formatNumber(allowed)} allowed, ${formatNumber(rejected)} rejected.`,
     ...(anchor === undefined ? [] : [`The periods follow the client's stored anchor, ${anchor}.`]),
     ...(differs === null
       ? ["Warning: only one of the two collectors replied, so the figures are not cross-checked."]
@@ -105,20 +136,70 @@ export async function reportUsage(args: string[], usage: string): Promise<void> 
   if (csv) {
     refuseOthers("csv", { json: values.json });
   }
-  return callAndPrint(values, {
-    path: "/v1/usage",
-    body: {
-      rule: requireArgument(rule, "RULE"),
-      key: key === undefined ? undefined : (await findKey(values, rule as string, readKey(key))).key,
-      from,
-      to,
-      by,
-      anchor,
-      at,
-    },
-    schema: reportSchema,
-    format: csv ? formatCsv : formatReport,
-  });
+  const body = {
+    rule: requireArgument(rule, "RULE"),
+    key: key === undefined ? undefined : (await findKey(values, rule as string, readKey(key))).key,
+    from,
+    to,
+    by,
+    anchor,
+    at,
+  };
+
+  // Most reports fit into one response, which is cheaper than pages because it can use the monthly sums.
+  const whole = await sendToApi(values, USAGE_PATH, body);
+  const lacksClients =
+    whole.kind === "failed"
+      ? isTooLarge(whole.message)
+      : parseResponse(reportSchema, whole.json).incomplete !== undefined;
+  const firstPage = lacksClients && key === undefined ? await fetchPage(values, body) : undefined;
+  if (firstPage?.kind === "response") {
+    return printPages(values, followPages(values, body, firstPage.json));
+  }
+  if (whole.kind === "failed") {
+    failCall(values, firstPage ?? whole);
+  }
+
+  // Without pages, the report says that it is incomplete.
+  const report = parseResponse(reportSchema, whole.json);
+  print(values, whole.json as object, () =>
+    csv ? formatCsv(report) : [...formatTable(report), ...formatSummary(summarize(report))],
+  );
 }
 
 const formatCsv = (report: Report): readonly string[] => toCsv(report).trimEnd().split("\r\n");
+
+/** Prints each page when it arrives, because all of them may not fit into memory. */
+async function printPages(
+  { json: isJson, csv: isCsv }: CommonValues & { readonly csv?: boolean | undefined },
+  pages: AsyncIterable<unknown>,
+): Promise<void> {
+  let summary: Summary | undefined;
+  let lastPage: object = {};
+  let hasRows = false;
+  if (isJson) {
+    process.stdout.write('{\n  "usage": [');
+  }
+
+  for await (const json of pages) {
+    const report = parseResponse(reportSchema, json);
+    if (!isJson) {
+      process.stdout.write(
+        formatLines(isCsv ? formatCsv(report).slice(summary ? 1 : 0) : formatTable(report)),
+      );
+    } else if (report.usage.length > 0) {
+      const elements = formatJson(report.usage).slice("[".length, -"\n]\n".length);
+      process.stdout.write(`${hasRows ? "," : ""}${elements.replaceAll("\n", "\n  ")}`);
+      hasRows = true;
+    }
+    [summary, lastPage] = [summarize(report, summary), json as object];
+  }
+
+  const { allowed, rejected, ...fields } = summary as Summary;
+  if (isJson) {
+    const rest = formatJson({ ...lastPage, ...fields, usage: undefined, cursor: undefined });
+    process.stdout.write(`\n  ],${rest.slice("{".length)}`);
+  } else if (!isCsv) {
+    process.stdout.write(formatLines(formatSummary(summary as Summary)));
+  }
+}

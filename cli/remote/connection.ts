@@ -65,7 +65,7 @@ export function print(values: CommonValues, json: object, getLines: () => readon
 }
 
 /** Escapes each line, because keys and names come from clients and must not control the terminal. */
-const formatLines = (lines: readonly string[]): string =>
+export const formatLines = (lines: readonly string[]): string =>
   lines.map((line) => `${escapeUnsafe(line)}\n`).join("");
 
 /** Returns the response's JSON. Ends the command if the call fails. */

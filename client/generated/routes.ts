@@ -67,6 +67,6 @@ export interface BodyFields {
   listPreviousHashes: "rule" | "keys";
   prune: "rule" | "who";
   changeRule: "seconds" | "limit" | "block_for" | "mode" | "plan" | "who" | "confirm";
-  queryUsage: "rule" | "key" | "format" | "anchor" | "at" | "from" | "to" | "by";
+  queryUsage: "rule" | "key" | "format" | "anchor" | "at" | "cursor" | "overview" | "from" | "to" | "by";
   streamClient: "rule" | "key" | "by" | "who" | "bans";
 }

@@ -16,7 +16,7 @@ export interface Context {
   readonly beside?:
     | { readonly name: string; readonly source: string; readonly isRequested?: boolean }
     | undefined;
-  /** Selects the workloads of `bill`, `crowded-hub`, `botnet` and `waits` by name. */
+  /** Selects the workloads of `bill`, `crowded-hub`, `botnet`, `collector` and `waits` by name. */
   readonly workloads?: RegExp | undefined;
   /** The path of the access log that `bill` replays. */
   readonly log?: string | undefined;

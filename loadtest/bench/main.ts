@@ -19,6 +19,7 @@ const BENCHMARKS: Readonly<Record<string, () => Promise<{ bench(context: Context
   botnet: () => import("./botnet.ts"),
   "network-bans": () => import("./network-bans.ts"),
   "earlier-groups": () => import("./earlier-groups.ts"),
+  collector: () => import("./collector.ts"),
   "quota-calls": () => import("./quota-calls.ts"),
   waits: () => import("./waits.ts"),
   latency: () => import("./latency.ts"),

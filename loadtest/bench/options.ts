@@ -34,6 +34,7 @@ network-bans
             how the CPU time for adding network bans grows with their number
 earlier-groups
             what entries under an earlier rule id cost the requests of other clients
+collector   the CPU time of usage records and reports in workerd, with 100000 and 1000000 clients a day
 quota-calls the latency and the cost of charge, reserveAll and peek beside a plain Durable Object, in virtual time
 waits       how long requests wait under the README's rules on sites of three sizes, in virtual time
 latency     the latency that each limiter adds at four POPs, in running isolates
@@ -47,8 +48,8 @@ throughput  the CPU time per request in workerd, compared with other limiters an
                ${CASES.join(", ")}
 --starts LIST  the Workers that startup measures (default: all): some of
                ${STARTUP_WORKERS.join(", ")}
---workloads RE the workloads of bill, crowded-hub, botnet and waits whose names match this regular expression,
-               such as "login|llm" (default: all)
+--workloads RE the workloads of bill, crowded-hub, botnet, collector and waits whose names match this regular
+               expression, such as "login|llm" (default: all)
 --log FILE     the access log for the workloads of bill that replay one (default: examples/traffic/access.log)
 --beside ID    another commit for throughput, lone-request and bill to measure, or "none" (default: ${PREVIOUS_RELEASE}
                for throughput, otherwise none)

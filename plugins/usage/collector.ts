@@ -7,17 +7,25 @@
  *                └──▶ retained until the other collector has them, too
  *
  * The usage that owners hold goes straight into `usage`. Each collector receives it from the owners.
+ *
+ * A day can have a million rows, so every job that parses or deletes whole days runs in steps (`steps.ts`).
  */
 
 import { ERASE_CLIENT, RETENTION_DAYS } from "../../coordinator/plugin-data/usage-tables.ts";
 import type { Database } from "./database.ts";
+import { PROGRESS_NAME } from "./day-summation.ts";
+import { deleteExpiredRows, KEYED_TABLES } from "./expired-rows.ts";
 import { FinalUsageTable } from "./final-usage.ts";
 import { isHourExpired, Ledger, type SourcePositions } from "./logic/ledger.ts";
 import { foldIntoOthers, OTHERS } from "./logic/others.ts";
 import { type AckedSeqs, HOUR_MS, parseUsageParts, type UsagePart } from "./logic/parts.ts";
-import type { HeldUsage, HourChecksums, UsageQuery, UsageResultRow } from "./logic/usage-query.ts";
+import type { HeldUsage, UsageQuery, UsageResultRow } from "./logic/usage-query.ts";
+import { runAtOnce, STEP_ROWS, type Steps } from "./steps.ts";
+import { UsageCompaction } from "./usage-compaction.ts";
 import { UsageDays } from "./usage-days.ts";
 import { UsageHolders } from "./usage-holders.ts";
+import { readOverview } from "./usage-overview.ts";
+import { findPageEnd, type ScanResult, type ScanSource, scanUsage } from "./usage-scan.ts";
 
 /**
  * At this number of unflushed journal rows, the journal is flushed to the table early, because all of them
@@ -25,9 +33,10 @@ import { UsageHolders } from "./usage-holders.ts";
  */
 const JOURNAL_MAX = 1_000;
 /**
- * The journal is also flushed early at this number of (client, hour) pairs in memory, about 240 bytes each.
+ * The journal is also flushed early at this number of (client, hour) pairs in memory, because a flush is one step.
+ * It takes up to 30 µs for each pair.
  */
-const LEDGER_MAX = 100_000;
+const LEDGER_MAX = 40_000;
 /**
  * Once the table has this many clients of a day, new clients share one counter. Otherwise made-up keys could fill the
  * storage.
@@ -37,12 +46,14 @@ const NEW_CLIENTS_MAX = 1_000_000;
 const ROW_LENGTH_MAX = 500_000;
 /** The maximum number of sources in one row of `usage_state`. */
 const SOURCES_PER_ROW = 10_000;
-/** The maximum length of a reply to the other collector, in characters. */
-const SYNC_REPLY_LENGTH_MAX = 8_000_000;
+/**
+ * The maximum length of a reply to the other collector, in characters. That collector may have to flush all of it in
+ * one step.
+ */
+const SYNC_REPLY_LENGTH_MAX = 500_000;
 
-interface CollectorState {
-  readonly ledger: Ledger;
-  readonly days: UsageDays;
+interface CollectorState extends ScanSource {
+  readonly compaction: UsageCompaction;
   readonly holders: UsageHolders;
   readonly finalUsage: FinalUsageTable;
 }
@@ -50,7 +61,9 @@ interface CollectorState {
 export class Collector {
   readonly #database: Database;
   readonly #onOverflow: ((day: number) => void) | undefined;
+  readonly #stepRows: number;
   #state: CollectorState | undefined;
+  #hasBacklog = false;
   /** The numbers of the last journal row that was flushed to the table, and of the last one received. */
   #lastFlushed = 0;
   #lastReceived = 0;
@@ -63,7 +76,8 @@ export class Collector {
   #latestHour = 0;
 
   /** @param onOverflow is called once for each day that gets a row for OTHERS */
-  constructor(database: Database, onOverflow?: (day: number) => void) {
+  constructor(database: Database, onOverflow?: (day: number) => void, stepRows: number = STEP_ROWS) {
+    this.#stepRows = stepRows;
     this.#database = database;
     this.#onOverflow = onOverflow;
   }
@@ -99,9 +113,20 @@ export class Collector {
       }
       this.#lastReceived = Number(number);
     }
+
+    const [database, stepRows] = [this.#database, this.#stepRows];
+    const days = new UsageDays(database, {
+      firstUnsummedDay: Number(state.get("summed") ?? 0),
+      progress: state.has(PROGRESS_NAME) ? JSON.parse(String(state.get(PROGRESS_NAME))) : undefined,
+      stepRows,
+      onOverflow: this.#onOverflow,
+    });
     this.#state = {
+      database,
+      stepRows,
       ledger,
-      days: new UsageDays(this.#database, Number(state.get("summed") ?? 0), this.#onOverflow),
+      days,
+      compaction: new UsageCompaction(database, days, stepRows),
       holders: new UsageHolders(this.#database),
       finalUsage: new FinalUsageTable(this.#database),
     };
@@ -165,23 +190,46 @@ export class Collector {
     return this.#open().finalUsage;
   }
 
-  /** Flushes all usage to the table without waiting for more parts. Returns false if no data is left. */
-  flush(hour: number): boolean {
-    const state = this.#open();
-    this.#flush(state, hour);
-    // Without further parts there is no sync, so this drops the journal rows that have expired.
-    this.recordPeerProgress({}, hour);
-    const oldest = (hour - (RETENTION_DAYS + 1) * 24) * HOUR_MS;
-    const remaining = [state.holders, state.finalUsage].filter((table) => table.deleteBefore(oldest));
-    const isEmpty = state.days.isEmpty && remaining.length === 0;
-    // The caller may now delete the tables. They are created again when needed.
-    if (isEmpty) {
-      this.#state = undefined;
+  /** Deletes the expired rows that a flush leaves. */
+  *deleteExpired(hour: number): Steps<void> {
+    // Without further parts there is no sync, which would drop the journal's rows.
+    while (!this.recordPeerProgress({}, hour)) {
+      yield;
     }
-    return !isEmpty;
+    yield* deleteExpiredRows(this.#database, (hour - (RETENTION_DAYS + 1) * 24) * HOUR_MS, this.#stepRows);
   }
 
-  #flush({ ledger, days }: CollectorState, hour: number): void {
+  /** Flushes all usage to the table without waiting for more parts. Returns false if no data is left. */
+  flush(hour: number): boolean {
+    this.#flush(this.#open(), hour);
+    const hasData = ["usage", ...KEYED_TABLES].some(
+      (table) => [...this.#database.exec(`SELECT 1 FROM ${table} LIMIT 1`)].length > 0,
+    );
+
+    // The caller may now delete the tables. They are created again when needed.
+    if (!hasData) {
+      this.#state = undefined;
+    }
+    return hasData;
+  }
+
+  /** True if the last flush has left work for `compact`. After a restart, the next flush finds that work again. */
+  get hasBacklog(): boolean {
+    return this.#hasBacklog;
+  }
+
+  /** Runs the next step of the backlog. */
+  compact(): void {
+    this.#compact(this.#stepRows);
+  }
+
+  #compact(rows: number): void {
+    const { compaction, days } = this.#open();
+    this.#hasBacklog = compaction.run(rows);
+    this.#saveState("summed", String(days.firstUnsummedDay));
+  }
+
+  #flush({ ledger, days, compaction }: CollectorState, hour: number): void {
     days.add(ledger.pending);
     this.#lastFlushed = this.#lastReceived;
     this.#saveState("written", String(this.#lastReceived));
@@ -191,7 +239,9 @@ export class Collector {
       const chunk: SourcePositions = Object.fromEntries(sources.slice(from, from + SOURCES_PER_ROW));
       this.#saveState(`sources ${from}`, JSON.stringify(chunk));
     }
-    this.#saveState("summed", String(days.compact(hour)));
+
+    compaction.advanceTo(hour);
+    this.#compact(this.#stepRows - ledger.size);
     ledger.clearPending();
     this.#trimJournal();
   }
@@ -210,10 +260,10 @@ export class Collector {
    * @param hour the current hour
    */
   getMissingParts(through: AckedSeqs, hour: number): readonly UsagePart[] {
-    this.#open();
+    this.recordPeerProgress(through, hour);
     const missing: UsagePart[] = [];
     let length = 0;
-    for (const { parts } of this.#database.exec("SELECT parts FROM usage_journal ORDER BY number")) {
+    for (const { parts } of this.#readUnreplicated()) {
       const text = String(parts);
       const rowParts = parseUsageParts(text).filter((part) => isMissing(part, through, hour));
       if (rowParts.length > 0) {
@@ -229,22 +279,29 @@ export class Collector {
 
   /**
    * Records which parts the other collector has. Deletes the journal rows that both collectors have and that
-   * are flushed.
+   * are flushed. Returns false if it has stopped early, after the length of a reply.
    * @param hour the current hour
    */
-  recordPeerProgress(through: AckedSeqs, hour: number): void {
+  recordPeerProgress(through: AckedSeqs, hour: number): boolean {
     this.#open();
-    let lastReplicated = 0;
-    for (const { number, parts } of this.#database.exec(
-      "SELECT number, parts FROM usage_journal ORDER BY number",
-    )) {
-      if (parseUsageParts(String(parts)).some((part) => isMissing(part, through, hour))) {
+    let length = 0;
+    for (const { number, parts } of this.#readUnreplicated()) {
+      const text = String(parts);
+      const isStepOver = length > SYNC_REPLY_LENGTH_MAX;
+      if (isStepOver || parseUsageParts(text).some((part) => isMissing(part, through, hour))) {
         break;
       }
-      lastReplicated = Number(number);
+      this.#lastReplicated = Number(number);
+      length += text.length;
     }
-    this.#lastReplicated = Math.max(this.#lastReplicated, lastReplicated);
+
     this.#trimJournal();
+    return length <= SYNC_REPLY_LENGTH_MAX;
+  }
+
+  #readUnreplicated(): Iterable<Record<string, unknown>> {
+    const query = "SELECT number, parts FROM usage_journal WHERE number > ? ORDER BY number";
+    return this.#database.exec(query, this.#lastReplicated);
   }
 
   #trimJournal(): void {
@@ -264,23 +321,31 @@ export class Collector {
     return state.days.deleteClient(key, hour);
   }
 
-  /** Returns usage by key and time. Throws `ResultTooLargeError` if the result is too large. */
+  /** Reads usage by time and key. Throws `ResultTooLargeError` if the query is too large. */
+  scan(query: UsageQuery): Steps<ScanResult> {
+    return scanUsage(this.#open(), query);
+  }
+
+  /** Like `scan`, but in one step. Use it only for small queries, such as those for one key. */
   read(query: UsageQuery): readonly UsageResultRow[] {
-    const { ledger, days } = this.#open();
-    return days.read(query, ledger.pending);
+    return runAtOnce(this.scan(query)).rows;
   }
 
-  /** True if some usage of the query's client may be in the row of OTHERS. */
-  mayLackUsage({ key, ...range }: UsageQuery): boolean {
-    return (
-      key !== undefined &&
-      this.read({ ...range, by: "day", key: OTHERS }).some(([, at]) => !isKnown(this.#open(), at / 24, key))
-    );
+  /** Returns the last key of the page that begins after a key. */
+  findPageEnd(query: UsageQuery, after: string): string {
+    return findPageEnd(this.#open(), query, after);
   }
 
-  readChecksums(query: UsageQuery): HourChecksums {
-    const { ledger, days } = this.#open();
-    return days.readChecksums(query, ledger.pending);
+  readOverview(query: UsageQuery): Steps<readonly UsageResultRow[]> {
+    return readOverview(this.#open(), query);
+  }
+
+  /** True if some usage of the query's client, or of the clients of its page, may be in the row of OTHERS. */
+  mayLackUsage({ from, to, key, large }: UsageQuery): boolean {
+    const readOthers = (): readonly UsageResultRow[] => this.read({ from, to, by: "day", key: OTHERS });
+    return key === undefined
+      ? large !== undefined && readOthers().length > 0
+      : readOthers().some(([, at]) => !isKnown(this.#open(), at / 24, key));
   }
 
   /** False if the other collector has all parts that it could still accept from this one. */
@@ -292,15 +357,21 @@ export class Collector {
 
 /** A known client keeps its own row on a day that has too many clients. */
 const isKnown = ({ ledger, days }: CollectorState, day: number, key: string): boolean =>
-  days.isKnown(day, key) || ledger.has(day, key);
+  days.listKnown(day, [key]).size > 0 || ledger.has(day, key);
 
 /** Merges the clients above NEW_CLIENTS_MAX into one shared row, before anything is stored. */
-function capNewClients(part: UsagePart, state: CollectorState): UsagePart {
+function capNewClients(part: UsagePart, { ledger, days }: CollectorState): UsagePart {
   const day = Math.floor(part.hour / 24);
   // Only the table counts, because it does not shrink. So no client has its own row for just a part of a day.
-  return state.days.countClients(day) < NEW_CLIENTS_MAX
-    ? part
-    : { ...part, rows: foldIntoOthers(part.rows, (key) => isKnown(state, day, key)) };
+  if (days.countClients(day) < NEW_CLIENTS_MAX) {
+    return part;
+  }
+
+  const known = days.listKnown(
+    day,
+    part.rows.map(([key]) => key),
+  );
+  return { ...part, rows: foldIntoOthers(part.rows, (key) => known.has(key) || ledger.has(day, key)) };
 }
 
 /**

@@ -10,7 +10,7 @@ import { getPeriodStart } from "./utc-periods.ts";
 
 export type Rows = readonly UsageResultRow[];
 
-const sumRows = (rows: Rows): number =>
+export const sumRows = (rows: Rows): number =>
   rows.reduce((sum, [, , admitted, denied]) => sum + admitted + denied, 0);
 
 /** Returns each client's higher numbers in each period, and the periods on which the collectors disagree. */

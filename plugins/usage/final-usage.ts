@@ -4,7 +4,7 @@
  * The split of a result is a second row, with a negative `end`.
  */
 
-import { DELETE_EXPIRED, ERASE_CLIENT } from "../../coordinator/plugin-data/usage-tables.ts";
+import { ERASE_CLIENT } from "../../coordinator/plugin-data/usage-tables.ts";
 import type { Database } from "./database.ts";
 import type { FinalUsage } from "./logic/usage-query.ts";
 
@@ -49,11 +49,5 @@ export class FinalUsageTable {
 
   deleteClient(key: string): void {
     this.#database.exec(ERASE_CLIENT.usage_final, key);
-  }
-
-  /** Deletes the ranges that start before a time. Returns true if others remain. */
-  deleteBefore(time: number): boolean {
-    this.#database.exec(DELETE_EXPIRED.usage_final, time);
-    return [...this.#database.exec("SELECT 1 FROM usage_final LIMIT 1")].length > 0;
   }
 }

@@ -49,5 +49,7 @@ export interface UsageReport<By = "hour" | "day" | "month" | "period"> {
   readonly anchor?: string;
   /** Present if the rule had too many clients, so that a client's usage may be too low. The wording can change. */
   readonly incomplete?: string;
+  /** Present if the query has a `cursor`: the cursor of the next page, or `null` on the last page. */
+  readonly cursor?: string | null;
   readonly usage: readonly ClientUsage[];
 }

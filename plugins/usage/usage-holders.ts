@@ -1,9 +1,9 @@
 /** A collector's table of the owners that hold usage (`logic/book.ts`), with the last snapshot of each. */
 
-import { DELETE_EXPIRED, ERASE_CLIENT } from "../../coordinator/plugin-data/usage-tables.ts";
+import { ERASE_CLIENT } from "../../coordinator/plugin-data/usage-tables.ts";
 import type { Database } from "./database.ts";
 import { type BookedUsage, subtractEntries } from "./logic/book.ts";
-import type { HeldUsage, HeldUsageEntry } from "./logic/usage-query.ts";
+import { getKeyRange, type HeldUsage, type HeldUsageEntry, type UsageQuery } from "./logic/usage-query.ts";
 
 export type Holder = Pick<HeldUsage, "key" | "owner" | "account" | "version">;
 
@@ -18,14 +18,15 @@ export class UsageHolders {
   }
 
   /**
-   * Counts the owners whose last snapshot was taken before a time, and lists the oldest `max` of them.
-   * @param key defaults to all clients
+   * Counts the owners of a query's clients whose last snapshot was taken before a time, and lists the oldest `max` of them.
    */
-  listBefore(time: number, key: string | undefined, max: number): [count: number, oldest: readonly Holder[]] {
+  listBefore(time: number, query: UsageQuery, max: number): [count: number, oldest: readonly Holder[]] {
+    const { key } = query;
+    const { after, through } = getKeyRange(query);
     const select = (columns: string, order = "") => [
       ...this.#database.exec(
-        `SELECT ${columns} FROM usage_holders WHERE at < ? ${key === undefined ? "" : "AND key = ?"} ${order}`,
-        ...(key === undefined ? [time] : [time, key]),
+        `SELECT ${columns} FROM usage_holders WHERE at < ? AND ${key === undefined ? "key > ? AND key <= ?" : "key = ?"} ${order}`,
+        ...(key === undefined ? [time, after, through] : [time, key]),
       ),
     ];
     const oldest = select("key, account, owner, version", `ORDER BY at LIMIT ${max}`);
@@ -70,11 +71,5 @@ export class UsageHolders {
 
   deleteClient(key: string): void {
     this.#database.exec(ERASE_CLIENT.usage_holders, key);
-  }
-
-  /** Deletes the owners that have been silent since a time. Returns true if others remain. */
-  deleteBefore(time: number): boolean {
-    this.#database.exec(DELETE_EXPIRED.usage_holders, time);
-    return [...this.#database.exec("SELECT 1 FROM usage_holders LIMIT 1")].length > 0;
   }
 }

@@ -4,6 +4,7 @@
  */
 import { DELETE_EXPIRED, ERASE_CLIENT } from "../../coordinator/plugin-data/usage-tables.ts";
 import type { Database } from "./database.ts";
+import { HOURS_PER_DAY } from "./day-rows.ts";
 import { type ClientUsageSum, keepTopClients, mergeSums } from "./usage-sums.ts";
 
 /**
@@ -11,6 +12,15 @@ import { type ClientUsageSum, keepTopClients, mergeSums } from "./usage-sums.ts"
  * limit.
  */
 const CLIENTS_PER_ROW = 2_000;
+
+/** Late clients can extend a row to this length. The whole month is then divided again. */
+const CLIENTS_PER_ROW_MAX = 2_100;
+
+/**
+ * A day's draft is stored like a month, under an hour at which no month begins. Every release therefore erases its
+ * clients and lets it expire, but reads it in no report.
+ */
+const getDraftId = (day: number): number => day * HOURS_PER_DAY + 1;
 
 export class UsageMonths {
   readonly #database: Database;
@@ -39,24 +49,56 @@ export class UsageMonths {
     return [...rows].length > 0;
   }
 
-  /** Adds a day to its month. */
-  add(month: number, day: readonly ClientUsageSum[]): void {
+  /** Adds a day to its month. Returns the number of sums that the month then has. */
+  add(month: number, day: readonly ClientUsageSum[]): number {
     if (this.#isMarkedTooLarge(month)) {
-      return;
+      return 0;
     }
+
     const before = this.read(month) ?? [];
     const sums = keepTopClients(mergeSums(before, day), new Set(before.map(([key]) => key)));
-    const parts = Array.from({ length: Math.ceil(sums.length / CLIENTS_PER_ROW) }, (_, part) =>
-      sums.slice(part * CLIENTS_PER_ROW, (part + 1) * CLIENTS_PER_ROW),
-    );
-    this.#write(month, parts);
+    this.#delete(month);
+    this.#insert(month, 0, sums);
+    return sums.length;
   }
 
-  #write(month: number, parts: readonly (readonly ClientUsageSum[])[]): void {
-    this.#database.exec("DELETE FROM usage_months WHERE month = ?", month);
-    for (const [part, sums] of parts.entries()) {
-      this.#database.exec("INSERT INTO usage_months VALUES (?, ?, ?)", month, part, JSON.stringify(sums));
+  /** Adds one client's late usage. It usually rewrites only one row. */
+  addClient(month: number, sum: ClientUsageSum): void {
+    const query =
+      "SELECT part, sums FROM usage_months WHERE month = ? AND sums ->> '$[0][0]' <= ? ORDER BY part DESC LIMIT 1";
+    const [row] = this.#database.exec(query, month, sum[0]);
+    const sums = row && mergeSums(JSON.parse(String(row.sums)), [sum]);
+    if (sums === undefined || sums.length > CLIENTS_PER_ROW_MAX) {
+      this.add(month, [sum]);
+      return;
     }
+
+    const update = "UPDATE usage_months SET sums = ? WHERE month = ? AND part = ?";
+    this.#database.exec(update, JSON.stringify(sums), month, Number(row?.part));
+  }
+
+  /** @param position is at least the number of sums in the draft */
+  addToDraft(day: number, position: number, sums: readonly ClientUsageSum[]): void {
+    this.#insert(getDraftId(day), position, sums);
+  }
+
+  readDraft(day: number): readonly ClientUsageSum[] {
+    return this.read(getDraftId(day)) ?? [];
+  }
+
+  deleteDraft(day: number): void {
+    this.#delete(getDraftId(day));
+  }
+
+  #insert(month: number, firstPart: number, sums: readonly ClientUsageSum[]): void {
+    for (let part = 0; part * CLIENTS_PER_ROW < sums.length; part += 1) {
+      const text = JSON.stringify(sums.slice(part * CLIENTS_PER_ROW, (part + 1) * CLIENTS_PER_ROW));
+      this.#database.exec("INSERT INTO usage_months VALUES (?, ?, ?)", month, firstPart + part, text);
+    }
+  }
+
+  #delete(month: number): void {
+    this.#database.exec("DELETE FROM usage_months WHERE month = ?", month);
   }
 
   deleteClient(key: string): void {

@@ -1,6 +1,7 @@
 import { OTHERS } from "./logic/others.ts";
 import { USAGE_RESULT_ROWS_MAX } from "./logic/parts.ts";
 import { combineSplits, type Split } from "./logic/split.ts";
+import type { UsageResultRow } from "./logic/usage-query.ts";
 
 /** The usage of one client. Lists of sums are sorted by key, so two lists can be merged in one pass. */
 export type ClientUsageSum = readonly [
@@ -12,8 +13,8 @@ export type ClientUsageSum = readonly [
 ];
 
 /**
- * Thrown if a query result would need more memory than a Durable Object has, or than an isolate has that
- * queries both collectors.
+ * Thrown if a query would take too long, or if its result would need more memory than a Durable Object has, or than an
+ * isolate has that queries both collectors.
  */
 export class ResultTooLargeError extends Error {}
 
@@ -57,6 +58,8 @@ export function mergeSums(
   return sums;
 }
 
+export const rankSum = (sum: ClientUsageSum): number => sum[1] + sum[2];
+
 /**
  * If there are more clients than one query result can hold, keeps those with the most usage and adds up all
  * others in one entry.
@@ -69,17 +72,57 @@ export function keepTopClients(
   if (sums.length <= USAGE_RESULT_ROWS_MAX) {
     return sums;
   }
-  const getRank = ([key, admitted, denied]: ClientUsageSum): number =>
-    admitted + denied + (known.has(key) ? 0.5 : 0);
-  const smallest = new Set(
-    [...sums].sort((a, b) => getRank(a) - getRank(b)).slice(0, sums.length - USAGE_RESULT_ROWS_MAX + 1),
-  );
+  // Sorting the bare numbers is several times faster than sorting the sums.
+  const ranks = Float64Array.from(sums, (sum) => rankSum(sum) + (known.has(sum[0]) ? 0.5 : 0));
+  const dropped = ranks.toSorted().subarray(0, sums.length - USAGE_RESULT_ROWS_MAX + 1);
+  const threshold = dropped.at(-1) as number;
+  let tiesToDrop = dropped.length - dropped.indexOf(threshold);
+
+  const kept: ClientUsageSum[] = [];
   let [admitted, denied] = [0, 0];
-  for (const [, sumAdmitted, sumDenied] of smallest) {
-    [admitted, denied] = [admitted + sumAdmitted, denied + sumDenied];
+  for (const [index, sum] of sums.entries()) {
+    const rank = ranks[index] as number;
+    const isDroppedTie = rank === threshold && tiesToDrop > 0;
+    if (rank >= threshold && !isDroppedTie) {
+      kept.push(sum);
+      continue;
+    }
+    tiesToDrop -= Number(isDroppedTie);
+    [admitted, denied] = [admitted + sum[1], denied + sum[2]];
   }
-  return mergeSums(
-    sums.filter((sum) => !smallest.has(sum)),
-    [[OTHERS, admitted, denied, null]],
-  );
+  return mergeSums(kept, [[OTHERS, admitted, denied, null]]);
+}
+
+/** While a period is added up, only its top clients stay in memory once it has more than this many. */
+const PERIOD_CLIENTS_MAX = 2 * USAGE_RESULT_ROWS_MAX;
+
+/** The result of a query while it is read. A single period keeps its top clients, and several must fit whole. */
+export class PeriodSums {
+  readonly #periods = new Map<number, readonly ClientUsageSum[]>();
+  #size = 0;
+
+  /** Throws `ResultTooLargeError` if the result has become too large. */
+  add(period: number, sums: readonly ClientUsageSum[]): void {
+    if (sums.length === 0) {
+      return;
+    }
+
+    const before = this.#periods.get(period) ?? [];
+    const merged = mergeSums(before, sums);
+    const kept = merged.length > PERIOD_CLIENTS_MAX ? keepTopClients(merged) : merged;
+    this.#size += kept.length - before.length;
+    this.#periods.set(period, kept);
+    if (this.#periods.size > 1 && this.#size > USAGE_RESULT_ROWS_MAX) {
+      throw new ResultTooLargeError();
+    }
+  }
+
+  /** The rows are sorted by time and key. */
+  toRows(): readonly UsageResultRow[] {
+    return [...this.#periods]
+      .sort(([a], [b]) => a - b)
+      .flatMap(([at, sums]) =>
+        keepTopClients(sums).map(([key, ...rest]): UsageResultRow => [key, at, ...rest]),
+      );
+  }
 }

@@ -14,3 +14,9 @@ export function getPeriodStart(hour: number, by: UsageQuery["by"]): number {
   const at = new Date(hour * HOUR_MS);
   return Date.UTC(at.getUTCFullYear(), at.getUTCMonth()) / HOUR_MS;
 }
+
+/** The first hour of the next month. */
+export function getNextMonthStart(hour: number): number {
+  const at = new Date(hour * HOUR_MS);
+  return Date.UTC(at.getUTCFullYear(), at.getUTCMonth() + 1) / HOUR_MS;
+}

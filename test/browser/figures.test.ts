@@ -2,6 +2,7 @@
 import { readFile } from "node:fs/promises";
 import type { Page } from "playwright-core";
 import { afterEach, beforeAll, expect, it, vi } from "vitest";
+import { describeTooLarge } from "../../plugins/usage/logic/too-large.ts";
 import { closePages, describeInBrowser, expectUsable, PHONE, screenshot, useBrowser } from "./browser.ts";
 import { getCell, search, waitForText } from "./dashboard.ts";
 import { enterToken, useShop, VIEW_TOKEN } from "./shop.ts";
@@ -101,6 +102,34 @@ describeInBrowser("with masked keys", () => {
     await waitForText(page.locator('[data-stat="Allowed"] b'), "20");
     expect(await chart.textContent()).not.toMatch(/1\d0/);
     expect(await exportCsv(page)).toMatch(/^.*\r\nkey=cu\*,[^,]+,20,.*\r\n$/);
+  });
+});
+
+describeInBrowser("a month that is too large for one report", () => {
+  const { bill, signIn } = useShop({ KEY_DISPLAY: "plain" });
+
+  it("shows its overview, finds a customer that the overview lacks, and leaves the export to the CLI", async () => {
+    await bill({ large: 100, small: 20 });
+    const { page } = await signIn();
+    await page.route("**/v1/usage?*", async (route) => {
+      const response = await route.fetch();
+      const report = await response.json();
+      if (!route.request().url().includes("overview=")) {
+        return route.fulfill({ response, status: 400, json: { detail: describeTooLarge("less") } });
+      }
+      const usage = report.usage.map((row: { readonly key: string }) =>
+        row.key === "key=small" ? { ...row, key: "others", hash: "others" } : row,
+      );
+      return route.fulfill({ response, json: { ...report, usage } });
+    });
+
+    await page.evaluate('location.hash = "view=usage"');
+    await waitForText(page.locator('[data-stat="Allowed"] b'), "120");
+    await waitForText(page.locator('[data-stat="Customers"] b'), "at least 2");
+    await page.getByLabel("Filter customers").fill("small");
+    await waitForText(page.locator('[data-stat="Allowed"] b'), "20");
+    await page.getByRole("button", { name: "Export CSV" }).click();
+    await page.getByText(/The export failed: .*onecount usage/).waitFor();
   });
 });
 

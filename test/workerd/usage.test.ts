@@ -106,6 +106,9 @@ it("a collector lists only the oldest owners that hold usage, and counts all of 
       const names = { key: `k${at}`, label: null, owner: "owner", account: "account" };
       collector.ingestHeld({ ...names, version: at, at, isOpen: true, entries: [] });
     }
-    expect(collector.holders.listBefore(5, undefined, 2)).toMatchObject([3, [{ key: "k1" }, { key: "k2" }]]);
+    expect(collector.holders.listBefore(5, { from: 0, to: 1, by: "hour" }, 2)).toMatchObject([
+      3,
+      [{ key: "k1" }, { key: "k2" }],
+    ]);
   });
 });

@@ -29,6 +29,8 @@ export const usageQuerySchema = v.object({
   format: v.exactOptional(v.fallback(v.picklist(["json", "csv"]), "json")),
   anchor: optionalTime,
   at: optionalTime,
+  cursor: optionalText,
+  overview: optionalText,
 });
 export const periodQuerySchema = v.object({
   from: optionalTime,
@@ -55,6 +57,8 @@ const createParser =
     throw new BadRequest(`${name}: expected ${expected[name]}, got ${quote(item.value)}`);
   };
 
+export const EXPECTED_MONTH = 'a month such as "2026-12"';
+
 const rule = "the name of a rule";
 const key = "one key";
 const time = "Unix time in milliseconds";
@@ -79,6 +83,8 @@ export const parseUsageQuery = /* @__PURE__ */ createParser(usageQuerySchema, {
   format: '"json" or "csv"',
   anchor: EXPECTED_ANCHOR,
   at: DATE_FORMAT,
+  cursor: '"start" or the cursor of the previous page',
+  overview: EXPECTED_MONTH,
 });
 export const parsePeriodQuery = /* @__PURE__ */ createParser(periodQuerySchema, {
   from: DATE_FORMAT,

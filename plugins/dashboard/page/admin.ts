@@ -9,6 +9,7 @@ import { encodeSeconds } from "../../../worker/operations/request-bounds.ts";
 import type { BulkChangeResult, FoundClient, LiveRule } from "../../api/logic/dashboard-stream.ts";
 import type { BanHints, StatusRequest, StatusResult } from "../../api/logic/status-query.ts";
 import type { SelectedClient } from "./clients/selected-client.ts";
+import type { UsageReport, UsageRow } from "./traffic/usage-report.ts";
 import { rewordForPage } from "./worker-texts.ts";
 
 /** The base URL and the token of the API. */
@@ -151,12 +152,9 @@ export const findClient = async (access: ApiAccess, key: string): Promise<readon
 export const fetchStatuses = async (access: ApiAccess, request: StatusRequest): Promise<StatusResult> =>
   (await postJson(access, "status", request)) as StatusResult;
 
-/** Returns the hashes under which a usage report has a customer. The key is sent in the body, because URLs are logged. */
-export async function fetchUsageHashes(access: ApiAccess, query: object): Promise<readonly string[]> {
-  const { usage } = (await postJson(access, "usage", query)) as {
-    readonly usage: readonly { readonly hash: string }[];
-  };
-  return usage.map(({ hash }) => hash);
+/** Returns the rows of a usage report on one customer. The key is sent in the body, because URLs are logged. */
+export async function fetchUsageRows(access: ApiAccess, query: object): Promise<readonly UsageRow[]> {
+  return ((await postJson(access, "usage", query)) as UsageReport).usage;
 }
 
 export interface TopUp {

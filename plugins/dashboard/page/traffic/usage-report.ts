@@ -1,5 +1,7 @@
 /** Loads the usage of a rule's clients in one month. */
 import { INVOICE_FIELDS, toCsv } from "../../../api/monitoring/usage-csv.ts";
+import { isTooLarge } from "../../../usage/logic/too-large.ts";
+import { getErrorMessage } from "../format.ts";
 import { unescapeKey } from "../key-names.ts";
 import type { State } from "../stream/state.ts";
 import type { GetRoute, ViewSource } from "../view-loader.ts";
@@ -10,6 +12,9 @@ const USAGE_LAG_MS = 60_000;
 
 /** Each collector reads a client's past days as one row each, and the current day by the hour. */
 const CURRENT_DAY_ROWS = 100;
+
+/** An overview reads the clients of three days twice in each collector, and there may be a million a day. */
+const OVERVIEW_ROWS = 12_000_000;
 
 /** This many digits tell customers with equal keys apart. */
 export const HASH_DIGITS_SHOWN = 8;
@@ -25,7 +30,7 @@ export interface UsageQuery {
 type InvoiceFigures = { readonly [Field in (typeof INVOICE_FIELDS)[number]]?: number | undefined };
 
 /** One customer's usage on one day. */
-interface UsageRow extends InvoiceFigures {
+export interface UsageRow extends InvoiceFigures {
   readonly key: string;
   /** Identifies the customer, because masked and shortened keys can be equal. */
   readonly hash: string;
@@ -41,6 +46,8 @@ export interface UsageReport {
   readonly pending?: number;
   /** Why some usage may be missing from the customers' rows. */
   readonly incomplete?: string;
+  /** Set if the month is too large, so that `usage` lists only its busiest customers. */
+  readonly isOverview?: true;
   readonly usage: readonly UsageRow[];
 }
 
@@ -63,10 +70,16 @@ export interface CustomerFilter {
   readonly text: string;
   /** The customers whose whole key or hash is that text. */
   readonly hashes: readonly string[];
+  /** The usage of the customers with that key. An overview may not list them. */
+  readonly rows?: readonly UsageRow[] | undefined;
 }
 
 /** A whole key selects its customer alone. Any other text selects the customers whose key or hash contains it. */
-export function filterUsage(report: UsageReport, { text, hashes }: CustomerFilter): UsageReport {
+export function filterUsage(report: UsageReport, { text, hashes, rows = [] }: CustomerFilter): UsageReport {
+  if (report.isOverview && rows.length > 0) {
+    return { ...report, usage: rows };
+  }
+
   const needle = text.toLowerCase();
   const contains = ({ key, hash }: UsageRow): boolean =>
     unescapeKey(key).toLowerCase().includes(needle) ||
@@ -127,8 +140,14 @@ export function summarizeUsage(
 }
 
 /** Without the byte order mark, Excel does not read the file as UTF-8. */
-export const toExcelCsv = (report: UsageReport): string =>
-  `\ufeff${toCsv({ ...report, usage: report.usage.map((row) => ({ ...row, key: unescapeKey(row.key) })) })}`;
+export function toExcelCsv(report: UsageReport): string {
+  if (report.isOverview) {
+    throw new Error(
+      'this month is too large for the browser, so export it with "npx onecount usage RULE --csv"',
+    );
+  }
+  return `\ufeff${toCsv({ ...report, usage: report.usage.map((row) => ({ ...row, key: unescapeKey(row.key) })) })}`;
+}
 
 export function getMonth(now: number, monthsAgo: number): Omit<UsageQuery, "rule"> {
   const today = new Date(now);
@@ -139,8 +158,23 @@ export function getMonth(now: number, monthsAgo: number): Omit<UsageQuery, "rule
 export const buildUsageRoute = ({ rule, from, to }: UsageQuery): string =>
   `usage?${new URLSearchParams({ rule, from: new Date(from).toISOString(), to: new Date(to).toISOString() })}`;
 
-export const fetchUsage = async (get: GetRoute, query: UsageQuery): Promise<UsageReport> =>
-  (await (await get(buildUsageRoute(query))).json()) as UsageReport;
+/** Falls back to the overview if the month is too large for one response. */
+export async function fetchUsage(get: GetRoute, query: UsageQuery): Promise<UsageReport> {
+  const load = async (route: string): Promise<UsageReport> =>
+    (await (await get(route)).json()) as UsageReport;
+  try {
+    return await load(buildUsageRoute(query));
+  } catch (error) {
+    if (!isTooLarge(getErrorMessage(error))) {
+      throw error;
+    }
+    const overview = new Date(query.from).toISOString().slice(0, 7);
+    return {
+      ...(await load(`usage?${new URLSearchParams({ rule: query.rule, overview })}`)),
+      isOverview: true,
+    };
+  }
+}
 
 /** Returns the decisions that the hubs have counted so far. */
 const countDecisions = ({ counts }: State): number =>
@@ -154,7 +188,10 @@ export const createUsageSource = (
   query: UsageQuery,
 ): ViewSource<UsageReport> => ({
   load: () => fetchUsage(get, query),
-  countRows: ({ usage }) => 2 * usage.length + CURRENT_DAY_ROWS * new Set(usage.map(({ hash }) => hash)).size,
+  countRows: ({ usage, isOverview }) =>
+    isOverview
+      ? OVERVIEW_ROWS
+      : 2 * usage.length + CURRENT_DAY_ROWS * new Set(usage.map(({ hash }) => hash)).size,
   // The metrics count a request under only one of its rules, so any decision may have changed the usage.
   getVersion: () => (state.now < query.to ? String(countDecisions(state)) : "ended"),
   lagMs: USAGE_LAG_MS,

@@ -1,10 +1,17 @@
 /** Finds a customer in the usage report by its key, or by the hash of its counter. */
 import type { VNode } from "preact";
-import { fetchUsageHashes } from "../admin.ts";
+import { useRef } from "preact/hooks";
+import { fetchUsageRows } from "../admin.ts";
 import { listReportedPeriods } from "../clients/denial-history.ts";
 import { HASH } from "../snapshot.ts";
 import type { State } from "../stream/state.ts";
-import { buildUsageRoute, HASH_DIGITS_SHOWN, type UsageQuery } from "../traffic/usage-report.ts";
+import {
+  buildUsageRoute,
+  type CustomerFilter,
+  HASH_DIGITS_SHOWN,
+  type UsageQuery,
+  type UsageRow,
+} from "../traffic/usage-report.ts";
 import { Empty } from "./common.tsx";
 import { useDashboard } from "./context.ts";
 import { type Lookup, useKeyLookup } from "./key-lookup.ts";
@@ -17,19 +24,25 @@ function listUsageHashes(state: State, start: string): readonly string[] {
   );
 }
 
-export function useCustomerLookup(query: UsageQuery, filter: string): Lookup {
+export function useCustomerLookup(query: UsageQuery, filter: string): Lookup & Pick<CustomerFilter, "rows"> {
   const { store } = useDashboard();
   const { rule, from, to } = query;
 
-  const lookup = useKeyLookup(filter, buildUsageRoute(query), async () => {
+  const route = buildUsageRoute(query);
+  const id = `${route} ${filter}`;
+  const rowsById = useRef(new Map<string, readonly UsageRow[]>()).current;
+
+  const lookup = useKeyLookup(filter, route, async () => {
     // A counter's hash differs from that in the report, but a search may have found its key.
     const key = store.searchedKeys.get(filter) ?? filter;
     const range = { from: new Date(from).toISOString(), to: new Date(to).toISOString() };
-    return fetchUsageHashes(store.requireAccess(), { rule, key, by: "month", ...range });
+    const rows = await fetchUsageRows(store.requireAccess(), { rule, key, ...range });
+    rowsById.set(id, rows);
+    return [...new Set(rows.map(({ hash }) => hash))];
   });
 
   const active = filter.length < HASH_DIGITS_SHOWN ? [] : listUsageHashes(store.state, filter.toLowerCase());
-  return { ...lookup, hashes: [...lookup.hashes, ...active] };
+  return { ...lookup, hashes: [...lookup.hashes, ...active], rows: rowsById.get(id) };
 }
 
 export function NoCustomer({ filter, lookup }: { readonly filter: string; readonly lookup: Lookup }): VNode {

@@ -180,7 +180,7 @@ function Report({ loader: { data: report, error }, query, filter }: Selection): 
   const { from } = query;
   const summary = useMemo(
     () => report && summarizeUsage(filterUsage(report, filter).usage, report.usage, query),
-    [report, filter.text, filter.hashes.join()],
+    [report, filter.text, filter.hashes.join(), filter.rows],
   );
 
   const problem = error && `Reason: ${error}. The dashboard keeps trying.`;
@@ -209,7 +209,8 @@ function Report({ loader: { data: report, error }, query, filter }: Selection): 
     );
   }
 
-  const { differs, pending = 0, incomplete } = report;
+  const { differs, pending = 0, incomplete, isOverview = false } = report;
+  const lacksCustomers = isOverview && filter.hashes.length === 0;
   const today = new Date().toISOString().slice(0, 10);
   const differingDays = (differs ?? []).map((time) => time.slice(0, 10)).filter((day) => day < today);
   const allowed = clients.reduce((sum, client) => sum + client.allowed, 0);
@@ -245,7 +246,7 @@ function Report({ loader: { data: report, error }, query, filter }: Selection): 
         />
         <Stat
           label="Customers"
-          value={formatCount(clients.length)}
+          value={`${lacksCustomers ? "at least " : ""}${formatCount(clients.length)}`}
           note={filter.text === "" ? "with usage in this month" : "selected by the filter"}
         />
       </dl>
@@ -259,7 +260,7 @@ function Report({ loader: { data: report, error }, query, filter }: Selection): 
           formatTitle={({ at }) => dayFormat.format(at)}
         />
       </Card>
-      <CustomerTable clients={clients} total={allowed} />
+      <CustomerTable clients={clients} total={allowed} isOverview={isOverview} />
     </>
   );
 }
@@ -276,9 +277,11 @@ const INVOICE_COLUMNS = INVOICE_FIELDS.map(
 function CustomerTable({
   clients,
   total,
+  isOverview,
 }: {
   readonly clients: readonly ClientUsage[];
   readonly total: number;
+  readonly isOverview: boolean;
 }): VNode {
   const [sorting, setSorting] = useSorting();
   const [shown, moreButton] = useShownRows(clients.length);
@@ -335,7 +338,8 @@ function CustomerTable({
       />
       {moreButton && (
         <p class="footnote">
-          Showing {formatCount(shown)} of {pluralize(clients.length, "customer")}. The export has all of them.{" "}
+          Showing {formatCount(shown)} of {pluralize(clients.length, "customer")}.{" "}
+          {isOverview ? "" : "The export has all of them. "}
           {moreButton}
         </p>
       )}

@@ -6,6 +6,7 @@ import { foldIntoOthers } from "../../../../plugins/usage/logic/others.ts";
 import { HOUR_MS, parseUsageParts, type UsagePart } from "../../../../plugins/usage/logic/parts.ts";
 import { UsageBuffer } from "../../../../plugins/usage/logic/usage-buffer.ts";
 import type { UsageResultRow } from "../../../../plugins/usage/logic/usage-query.ts";
+import { runAtOnce } from "../../../../plugins/usage/steps.ts";
 import { LIMIT_MAX } from "../../../../shared/rules/parsing/rule-schema.ts";
 import { epochMs } from "../../../../shared/time.ts";
 import { MemoryDatabase } from "../../../../simulation/simulator/database.ts";
@@ -128,6 +129,9 @@ describe("monthly totals, which are summed day by day,", () => {
       const hour = NOVEMBER + 24 * day + 12;
       const rows = clients(day).map((key) => [key, day + 1, 0] as const);
       site.collector.ingest([{ source: "a", seq: day + 1, hour, rows }], hour);
+      while (site.collector.hasBacklog) {
+        site.collector.compact();
+      }
     }
   };
 
@@ -379,7 +383,9 @@ it("a collector catches up on a large backlog in several replies", () => {
   }
   synchronize(sites, FRIDAY);
   expect(readTotal(sites[1])).toBeLessThan(40_000);
-  synchronize(sites, FRIDAY);
+  for (let reply = 1; reply < 20; reply += 1) {
+    synchronize(sites, FRIDAY);
+  }
   expect(readTotal(sites[1])).toBe(40_000);
 });
 
@@ -388,6 +394,6 @@ it("a report compares only the hours of its range", () => {
   for (const seq of [1, 2, 3]) {
     collector.ingest([{ source: "a", seq, hour: FRIDAY + seq, rows: [["ann", 1, 0]] }], FRIDAY + seq);
   }
-  const checksums = collector.readChecksums({ from: FRIDAY + 2, to: FRIDAY + 3, by: "day" });
+  const { checksums = {} } = runAtOnce(collector.scan({ from: FRIDAY + 2, to: FRIDAY + 3, by: "day" }));
   expect(Object.keys(checksums)).toEqual([`${FRIDAY + 2}`]);
 });
