@@ -113,18 +113,21 @@ describeInBrowser("with plans that have their own windows", () => {
     await waitForText(page.locator("#what-if"), /never audited.*plans with their own window/);
   });
 
-  it("the overrides fit beside the panel at 1,280 pixels", async () => {
+  it("the overrides fit at 1,280 pixels, also beside the panel", async () => {
     const who = "Alexandra Featherstonehaugh";
     const reason = "Ticket 4711: a migration of all of their data";
     await callApi("override", { rule: "tiers", key: "lee", limit: 1_000_000, seconds: "30d", who, reason });
     const { page } = await signIn("#view=bans");
     await page.setViewportSize({ width: 1_280, height: 800 });
-    await page.locator("#overrides .row-button").first().click();
-    await page.locator("#panel").waitFor();
     const measure = (table: HTMLElement) => [
       table.offsetWidth - (table.parentElement as HTMLElement).offsetWidth <= 1,
       (table.querySelector(".row-button") as HTMLElement).offsetWidth > 60,
     ];
+    await page.getByText("Ticket 4711").waitFor();
+    expect(await page.locator("#overrides").evaluate(measure)).toEqual([true, true]);
+
+    await page.locator("#overrides .row-button").first().click();
+    await page.locator("#panel").waitFor();
     expect(await page.locator("#overrides").evaluate(measure)).toEqual([true, true]);
   });
 
