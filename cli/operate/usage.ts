@@ -1,6 +1,7 @@
 /** The command `usage`. */
 
 import * as v from "valibot";
+import type { Failed } from "../../client/outcome.ts";
 import { INVOICE_FIELDS, toCsv } from "../../plugins/api/monitoring/usage-csv.ts";
 import { isTooLarge } from "../../plugins/usage/logic/too-large.ts";
 import {
@@ -148,16 +149,16 @@ export async function reportUsage(args: string[], usage: string): Promise<void> 
 
   // Most reports fit into one response, which is cheaper than pages because it can use the monthly sums.
   const whole = await sendToApi(values, USAGE_PATH, body);
-  const lacksClients =
+  const mayBeTooLarge =
     whole.kind === "failed"
-      ? isTooLarge(whole.message)
+      ? isTooLarge(whole.message) || isTooSlow(whole)
       : parseResponse(reportSchema, whole.json).incomplete !== undefined;
-  const firstPage = lacksClients && key === undefined ? await fetchPage(values, body) : undefined;
+  const firstPage = mayBeTooLarge && key === undefined ? await fetchPage(values, body) : undefined;
   if (firstPage?.kind === "response") {
     return printPages(values, followPages(values, body, firstPage.json));
   }
   if (whole.kind === "failed") {
-    failCall(values, firstPage ?? whole);
+    failCall(values, isTooSlow(whole) ? whole : (firstPage ?? whole));
   }
 
   // Without pages, the report says that it is incomplete.
@@ -166,6 +167,10 @@ export async function reportUsage(args: string[], usage: string): Promise<void> 
     csv ? formatCsv(report) : [...formatTable(report), ...formatSummary(summarize(report))],
   );
 }
+
+/** Busy collectors can miss the Worker's deadline for a report that they have not refused. */
+const isTooSlow = ({ reason, message }: Failed): boolean =>
+  reason === "timeout" || message.startsWith("status 503");
 
 const formatCsv = (report: Report): readonly string[] => toCsv(report).trimEnd().split("\r\n");
 

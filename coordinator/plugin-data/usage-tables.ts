@@ -27,7 +27,7 @@ export const listLastDays = (day: number, length: number): string =>
 
 /** Returns the statement that erases a client's days up to `today`, and returns them. The parameter is the client's key. */
 export const buildEraseDays = (today: number, length: number): string =>
-  `DELETE FROM usage WHERE day IN (${listLastDays(today, length)}) AND key = ? RETURNING day, hours`;
+  `DELETE FROM usage WHERE day IN (${listLastDays(today, length)}) AND key = ? RETURNING day`;
 
 /** Usage is kept for this many days. */
 export const RETENTION_DAYS = 400;

@@ -164,7 +164,7 @@ export class UsageDays {
   /** Returns the days that were deleted. */
   deleteClient(key: string, hour: number): readonly number[] {
     this.months.deleteClient(key);
-    const query = buildEraseDays(toDay(hour), RETENTION_DAYS + 1);
+    const query = `${buildEraseDays(toDay(hour), RETENTION_DAYS + 1)}, hours`;
     const deleted = [...this.#database.exec(query, key)];
 
     for (const { day, hours } of deleted) {

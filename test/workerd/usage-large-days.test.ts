@@ -37,6 +37,11 @@ it("the alarm finishes a day that was interrupted, and the month, a page and the
     await runDurableObjectAlarm(stub);
   }
   expect(await listMonths()).toEqual([{ month: from }]);
+  // A report would hide a client that the month lists twice.
+  const listed = await runInDurableObject(stub, (_object, { storage }) =>
+    new Collector(storage.sql).read(period),
+  );
+  expect(listed).toHaveLength(CLIENTS);
 
   const keys = await findPage(env as never, "large", period, "1499");
   const readPage = (query: UsageQuery) => ({ ...query, large: { kind: "page", keys } }) as const;

@@ -135,16 +135,15 @@ describe("the CLI", () => {
   });
 
   it.each([
-    [2, 0, ""],
-    [3, 1, expect.stringContaining("the output is incomplete")],
-  ])("after %i failures of a page, exits with %i", async (failures, code, stderr) => {
+    ["the whole report fails", [1], 0, ""],
+    ["a page fails twice", [4, 5], 0, ""],
+    ["a page fails three times", [4, 5, 6], 1, expect.stringContaining("the output is incomplete")],
+  ])("if %s, in the requests %j, exits with %i", async (_, failing, code, stderr) => {
     const target = getApiTarget((await deployLargeUsage()).site.startIsolate());
     let requests = 0;
     const fetch: typeof target.fetch = async (...args) => {
       requests += 1;
-      return requests > 3 && requests <= 3 + failures
-        ? new Response("", { status: 503 })
-        : target.fetch(...args);
+      return failing.includes(requests) ? new Response("", { status: 503 }) : target.fetch(...args);
     };
     expect(await runCommand(["usage", "api", "--csv"], { ...target, fetch })).toMatchObject({ code, stderr });
   });
