@@ -28,6 +28,8 @@ export interface ViewSource<Data> {
   getVersion(): string;
   /** How long a change may take to reach the data. */
   readonly lagMs?: number;
+  /** How much later the rest of a large change may arrive. The data is then loaded a second time. */
+  readonly settleMs?: number;
 }
 
 export class ViewLoader<Data> {
@@ -94,8 +96,9 @@ export class ViewLoader<Data> {
     const version = this.#source.getVersion();
     if (version !== this.#version) {
       this.#version = version;
-      this.#changeArrivesAt = now + (this.#source.lagMs ?? 0);
-      this.#dueAt = Math.min(this.#dueAt, this.#changeArrivesAt);
+      const { lagMs = 0, settleMs = 0 } = this.#source;
+      this.#changeArrivesAt = now + lagMs + settleMs;
+      this.#dueAt = Math.min(this.#dueAt, now + lagMs);
     }
   }
 

@@ -97,6 +97,15 @@ describe("a view with data of its own", () => {
     expect(loader?.data).toHaveProperty("rows.length", 1);
   });
 
+  it("loads the bans once more after a change, because its entries can arrive late", async () => {
+    const { site, isolate, watch, loader } = await open("bans");
+    await callApi(isolate, "block", { rule: "main", key: "203.0.113.9", seconds: 3_600 });
+    await watch(5 * SECOND);
+    const shownAt = site.now;
+    await watch(15 * SECOND);
+    expect(loader?.loadedAt).toBeGreaterThan(shownAt);
+  });
+
   it("shows a customer's first usage after about a minute", async () => {
     const { isolate, watch, loader } = await open("usage");
     await isolate.limiter.limit("customers", "acme");

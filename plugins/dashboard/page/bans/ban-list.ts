@@ -20,6 +20,9 @@ const PAGES_MAX = 10;
 /** A hub reads ahead for each page, and a client can have an entry for each of its plans. */
 const ROWS_PER_ENTRY = 2;
 
+/** The entries of a group or an import reach the hub's list over several seconds. */
+const LIST_SETTLE_MS = 15_000;
+
 /** Clocks differ, and banning a group takes several calls. So the times of its bans and of its change may differ this much. */
 const GROUP_SLACK_MS = 60_000;
 
@@ -74,6 +77,7 @@ export const createListSource = (
   },
   countRows: ({ rows }) => ROWS_PER_ENTRY * rows.length,
   getVersion: () => getListVersion(state),
+  settleMs: LIST_SETTLE_MS,
 });
 
 async function fetchList(
