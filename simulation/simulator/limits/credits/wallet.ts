@@ -1,4 +1,5 @@
 /** A model of one customer's credits that shares no code with the owner. It keeps each credit as a separate item. */
+import { FOREVER } from "../../../../shared/forever.ts";
 
 interface PeriodUsage {
   /** The cost that the period's own quota has paid for. */
@@ -80,12 +81,23 @@ export class Wallet {
   add(amount: number, until: number): void {
     for (let added = 0; added < amount; added += 1) {
       if (this.#owed > 0) {
-        this.#owed -= 1;
+        this.#payOwed(until);
       } else {
         this.#credits.push(until);
       }
     }
     this.#credits.sort(soonestFirst);
+  }
+
+  /** A negative balance stands for the last permanent credits that were spent. A refund returns the credit that has paid it. */
+  #payOwed(until: number): void {
+    const periods = [...this.#periods].sort(([a], [b]) => a - b).map(([, { paid }]) => paid);
+    const permanent = [...periods, ...[...this.#holds.values()].map(({ credits }) => credits)].flatMap(
+      (list) => list.flatMap((one, index) => (one === FOREVER ? [{ list, index }] : [])),
+    );
+    const oldest = permanent.at(-this.#owed) ?? permanent[0];
+    oldest?.list.splice(oldest.index, 1, until);
+    this.#owed -= 1;
   }
 
   takeBack(amount: number, until: number): void {

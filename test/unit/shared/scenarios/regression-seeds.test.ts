@@ -154,6 +154,7 @@ it.each([
   ["credits of an earlier period do not keep a reservation from revoking a lease", 133_275_494],
   ["credits of an earlier period do not make the client lose a lease", 133_277_519],
   ["a replaced lease request returns own quota, and not an expired credit", 133_278_184],
+  ["a refund does not return the expired credits that have paid a negative balance", 210_769_797],
 ])("%s (credit world %i)", (_title, seed) => {
   expect(
     runTrial({ seed, faults: FAULT_NAMES, brief: "drawn", limits: "credits" }).violation,
