@@ -1,5 +1,5 @@
 /**
- * Fetches a client's account from the owner of another address. `shared/owner/entries/depart.ts` and `arrive.ts` change the
+ * Fetches a client's account from the owner of another address. `shared/owner/moves/depart.ts` and `arrive.ts` change the
  * accounts, and `docs/contributing/entries.md` has the design. Any call can fail, and any later fetch repeats it.
  *
  *     source:        depart ─┐            ┌─▶ confirm-move

@@ -7,7 +7,7 @@ import type { CommandAction } from "../../../shared/protocol/commands.ts";
 import type { Place } from "../../../shared/protocol/move.ts";
 import { parseRuleTable } from "../../../shared/rules/rule.ts";
 import { durationMs, epochMs } from "../../../shared/time.ts";
-import { mirrorFrom } from "../../../worker/engine/entries/copy-entries.ts";
+import { mirrorFrom } from "../../../worker/engine/moves/copy-entries.ts";
 import { type Connection, explore, NOW, type Owners, type World } from "./orders/explore.ts";
 
 beforeAll(() => void vi.useFakeTimers({ now: NOW, toFake: ["Date", "setTimeout", "clearTimeout"] }));

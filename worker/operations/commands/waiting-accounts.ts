@@ -16,7 +16,7 @@ import type { Rule } from "../../../shared/rules/rule.ts";
 import { getWindowAlignment } from "../../../shared/rules/window-alignment.ts";
 import { epochMs, later, NEVER } from "../../../shared/time.ts";
 import { isUnlimited } from "../../../shared/unlimited.ts";
-import { openAccount, type RemoteAccount, share } from "../../engine/entries/remote-account.ts";
+import { openAccount, type RemoteAccount, share } from "../../engine/moves/remote-account.ts";
 import type { WaitUntilContext } from "../../engine/owners/wait-until.ts";
 import type { RuleHandle } from "../../engine/rule-handle.ts";
 import { findFollowingRule } from "./followed-entries.ts";

@@ -1,4 +1,4 @@
-/** Keeps the copies of a client's ban and override at its other addresses (`shared/owner/entries/copies.ts`). */
+/** Keeps the copies of a client's ban and override at its other addresses (`shared/owner/moves/copies.ts`). */
 
 import { listEntryIds } from "../../../shared/entries/entry-ids.ts";
 import { carriesOver } from "../../../shared/entries/override-rate.ts";
