@@ -46,8 +46,8 @@ export interface ClientQuota extends RulePolicy {
   /** The limit comes from a temporary change, so a higher limit may follow. */
   readonly isChanged?: true;
   /** The part of `limit` that comes from top-ups and credits. Later periods cannot count on it. */
-  readonly topUp?: number;
-  /** The part of `topUp` that comes from credits. */
+  readonly purchased?: number;
+  /** The part of `purchased` that comes from credits. */
   readonly credits?: number;
 }
 
@@ -173,7 +173,7 @@ export function* splitIntoInstallments(
   if (immediate > 0) {
     yield { at, cost: immediate };
   }
-  const laterLimit = quota.limit - (quota.topUp ?? 0);
+  const laterLimit = quota.limit - (quota.purchased ?? 0);
   for (
     let remaining = Math.min(cost - immediate, DEBT_FACTOR_MAX * laterLimit);
     remaining > 0;

@@ -15,7 +15,9 @@ export function splitCost(account: Account, spending: Spending, now: EpochMs): I
   const quota = getQuota(account);
   const shares = quota.credits === undefined ? 0 : getEarlierShares(account);
   const usable =
-    shares === 0 ? quota : { ...quota, limit: quota.limit - shares, topUp: (quota.topUp ?? 0) - shares };
+    shares === 0
+      ? quota
+      : { ...quota, limit: quota.limit - shares, purchased: (quota.purchased ?? 0) - shares };
 
   // Open reservations will be charged to this period too. Otherwise its end would forgive that much of the debt.
   const isCurrent = ALGORITHMS[quota.algorithm].hasFixedWindows && getPeriodEnd(quota, spending.at) > now;
