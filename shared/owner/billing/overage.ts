@@ -95,8 +95,8 @@ export function coverLeftOverage(account: Account, now: EpochMs): void {
     if (cost > 0) {
       lowerOverage(account, record, cost);
       // A view of the account shares its log.
-      account.slots = [...account.slots];
-      getAlgorithm(policy).add(account.slots, { at: now, cost }, policy, now);
+      account.usage = [...account.usage];
+      getAlgorithm(policy).add(account.usage, { at: now, cost }, policy, now);
       notePrepaid(account, now);
     }
   }

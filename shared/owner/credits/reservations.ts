@@ -52,7 +52,7 @@ export function correctHolds(account: Account, reported: readonly Spending[], no
     sumCosts(reported.filter(({ at }) => start <= at && at <= heldAt));
   // If a reservation has left own quota, later usage may be what needs the credits.
   const mayHaveFit = ({ credits, heldAt }: QueueSlot): boolean =>
-    credits === undefined && account.slots.some(({ at }) => at > heldAt);
+    credits === undefined && account.usage.some(({ at }) => at > heldAt);
   const slots = account.leases.queue.all.filter(
     (slot) => slot.isNotified && !mayHaveFit(slot) && getEarlierCost(slot) > 0,
   );
@@ -114,7 +114,7 @@ function settleHold(account: Account, { slot, cost, at }: EndedSlot, now: EpochM
   const isCurrent = period === current;
   const charge = { at: earlier(at, epochMs(period.end - 1)), cost: isCurrent ? cost : cost - price };
   if (charge.cost > 0 && (isCurrent || policy.windows)) {
-    getAlgorithm(policy).add(account.slots, charge, policy, now);
+    getAlgorithm(policy).add(account.usage, charge, policy, now);
   }
   addLateUsage(account, { at: slot.heldAt, cost: cost - price });
   const usage = measure(account, { ...period, logged: period.logged + cost }, isCurrent);

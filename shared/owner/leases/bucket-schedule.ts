@@ -18,7 +18,7 @@ export interface BucketSchedule {
   /** For each waiting request: its cost and the time from which it counts, or `undefined` if it does not fit. */
   readonly entries: readonly (Spending | undefined)[];
   /** The usage log with these entries. */
-  readonly slots: Spending[];
+  readonly usage: Spending[];
 }
 
 /**
@@ -26,11 +26,11 @@ export interface BucketSchedule {
  * the bucket before it only seems to have tokens. A grant under another limit has seen another bucket.
  */
 export function getGrantRun(account: Account): NonNullable<Account["grantRun"]> {
-  const { grantRun, slots } = account;
+  const { grantRun, usage } = account;
   const limit = getLimitValue(account);
   return grantRun?.limit.limit === limit.limit && grantRun.limit.capacity === limit.capacity
     ? grantRun
-    : { since: slots.at(-1)?.at ?? NEVER, limit };
+    : { since: usage.at(-1)?.at ?? NEVER, limit };
 }
 
 /** Returns `undefined` if the requests are to be decided as of `now`. */
@@ -49,7 +49,7 @@ export function scheduleRequests(
   // No request is moved before a change of the account.
   let from = [
     getGrantRun(account).since,
-    getMergedUntil(account.slots),
+    getMergedUntil(account.usage),
     former.at(-1)?.until ?? NEVER,
     getBannedUntil(account),
     commandedAt,
@@ -60,14 +60,14 @@ export function scheduleRequests(
   }
   const { add, whenAtMost } = getAlgorithm(quota);
   const receivedAt = Math.min(now, leases.all.get(source)?.seenAt ?? now);
-  const slots = account.slots.filter(({ at }) => at <= from);
-  // The entries that are not in `slots` yet, newest first, each with the tokens that it and the newer ones need.
+  const usage = account.usage.filter(({ at }) => at <= from);
+  // The entries that are not in `usage` yet, newest first, each with the tokens that it and the newer ones need.
   const ahead: { entry: Spending; needed: number }[] = [];
   const getNeeded = (at: EpochMs): number => {
     const next = ahead.at(-1);
     return next === undefined ? 0 : Math.max(0, next.needed - quota.limit * (next.entry.at - at));
   };
-  for (const entry of account.slots.slice(slots.length).reverse()) {
+  for (const entry of account.usage.slice(usage.length).reverse()) {
     ahead.push({ entry, needed: entry.cost + getNeeded(entry.at) });
   }
   const entries = want.map((cost, index) => {
@@ -76,16 +76,16 @@ export function scheduleRequests(
     for (;;) {
       const next = ahead.at(-1)?.entry;
       if (next === undefined || at < next.at) {
-        at = whenAtMost(maxCost, slots, [], quota, at);
+        at = whenAtMost(maxCost, usage, [], quota, at);
       }
       if (next === undefined) {
         break;
       }
-      if (at < next.at && computeDeficit(slots, quota, at) + getNeeded(at) <= maxCost * quota.grid.lengthMs) {
+      if (at < next.at && computeDeficit(usage, quota, at) + getNeeded(at) <= maxCost * quota.grid.lengthMs) {
         break;
       }
       ahead.pop();
-      slots.push(next);
+      usage.push(next);
       from = next.at;
       at = later(at, from);
     }
@@ -93,11 +93,11 @@ export function scheduleRequests(
       return undefined;
     }
     from = at;
-    add(slots, { at, cost }, quota, now);
+    add(usage, { at, cost }, quota, now);
     return { at, cost };
   });
   for (const { entry } of ahead.reverse()) {
-    slots.push(entry);
+    usage.push(entry);
   }
-  return entries.some((entry) => entry !== undefined) ? { entries, slots } : undefined;
+  return entries.some((entry) => entry !== undefined) ? { entries, usage } : undefined;
 }

@@ -166,12 +166,12 @@ interface CounterChoice {
   readonly added: number;
 }
 
-const isUsedOnlySince = ({ slots }: Account, since: EpochMs, now: EpochMs): boolean =>
-  slots.length > 0 && slots.every(({ at, spanMs = 0 }) => at - spanMs >= since && at <= now);
+const isUsedOnlySince = ({ usage }: Account, since: EpochMs, now: EpochMs): boolean =>
+  usage.length > 0 && usage.every(({ at, spanMs = 0 }) => at - spanMs >= since && at <= now);
 
 const countForAllPlans = (account: Account, now: EpochMs): number =>
   account.policy.windows
-    ? sumCosts(account.slots.filter(({ at }) => getLastExpiry(account.policy, at) > now))
+    ? sumCosts(account.usage.filter(({ at }) => getLastExpiry(account.policy, at) > now))
     : countUsage(account, [], now);
 
 /** No usage may count twice. Where the overlap of two counters is unknown, the larger one therefore stands for both. */
@@ -252,20 +252,20 @@ function takeWindow(policy: RulePolicy, arriving: RulePolicy, now: EpochMs): Rul
 function shiftUsage(account: Account, arriving: Account, sourceEnd: EpochMs, now: EpochMs): void {
   const { policy } = account;
   const amount = countUsage(arriving, [], now) - getDebt(arriving, now);
-  const installments = arriving.slots.filter(({ at }) => at >= sourceEnd).map(({ cost }) => cost);
+  const installments = arriving.usage.filter(({ at }) => at >= sourceEnd).map(({ cost }) => cost);
 
   const { queue } = account.leases;
   const isCounted = (at: EpochMs): boolean =>
     findChargeEntry(arriving, at) >= 0 && getPeriodEnd(arriving.policy, at) === sourceEnd;
   queue.expired = queue.expired.map((slot) => (isCounted(slot.at) ? { ...slot, at: now } : slot));
 
-  account.slots = arriving.slots.filter(
+  account.usage = arriving.usage.filter(
     ({ at }) => policy.windows && later(getPeriodEnd(policy, at), getPeriodEnd(arriving.policy, at)) <= now,
   );
   let at = now;
   for (const cost of [amount, ...installments]) {
     if (cost > 0) {
-      getAlgorithm(policy).add(account.slots, { at, cost }, policy, now);
+      getAlgorithm(policy).add(account.usage, { at, cost }, policy, now);
     }
     at = getPeriodEnd(policy, at);
   }

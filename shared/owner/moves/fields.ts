@@ -42,7 +42,7 @@ type StayingField =
 type Fate = "counter" | "merged";
 
 const FATES = {
-  slots: "counter",
+  usage: "counter",
   former: "counter",
   forgivenUntil: "counter",
   previousWindowEnd: "counter",

@@ -96,7 +96,7 @@ export function mergeCreditPeriods(
 
   // Only a counter that arrives with its own periods is exactly what those have paid for.
   if (!isTaken || arriving === undefined || ownCredits !== undefined) {
-    account.slots = account.slots.filter(({ at }) => getLastExpiry(policy, at) > now);
+    account.usage = account.usage.filter(({ at }) => getLastExpiry(policy, at) > now);
     acceptCounter(account, false);
   }
 }

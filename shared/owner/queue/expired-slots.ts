@@ -58,17 +58,17 @@ export function takeExpiredSlot({ leases: { queue } }: Account, ticket: string):
 }
 
 /** Returns the index of the log entry that contains the time `chargedAt`, or -1. */
-export const findChargeEntry = ({ slots }: Account, chargedAt: EpochMs): number =>
-  slots.findIndex(({ at, spanMs = 0 }) => at >= chargedAt && at - spanMs <= chargedAt);
+export const findChargeEntry = ({ usage }: Account, chargedAt: EpochMs): number =>
+  usage.findIndex(({ at, spanMs = 0 }) => at >= chargedAt && at - spanMs <= chargedAt);
 
 /**
  * Subtracts `cost` from the log entry that contains the time `chargedAt`. Does nothing if that entry has
  * expired, so that a charge from an earlier window never frees quota in the current one.
  */
 export function reduceCharge(account: Account, chargedAt: EpochMs, cost: number): void {
-  const { slots, policy } = account;
+  const { usage, policy } = account;
   const index = findChargeEntry(account, chargedAt);
-  const entry = slots[index];
+  const entry = usage[index];
   if (entry === undefined) {
     return;
   }
@@ -76,8 +76,8 @@ export function reduceCharge(account: Account, chargedAt: EpochMs, cost: number)
   const remaining =
     entry.cost - cost * (ALGORITHMS[policy.algorithm].refillsEvenly ? policy.grid.lengthMs : 1);
   if (remaining > 0) {
-    slots[index] = { ...entry, cost: remaining };
+    usage[index] = { ...entry, cost: remaining };
   } else {
-    slots.splice(index, 1);
+    usage.splice(index, 1);
   }
 }

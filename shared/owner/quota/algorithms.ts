@@ -53,19 +53,19 @@ export interface ClientQuota extends RulePolicy {
 
 export interface CountingAlgorithm {
   /**
-   * Records usage, which may be reported late. `slots` is the owner's usage log, sorted by time. Its format
+   * Records usage, which may be reported late. `usage` is the owner's usage log, sorted by time. Its format
    * belongs to this algorithm.
    */
-  add(slots: Spending[], spending: Spending, policy: ClientQuota, now: EpochMs): void;
-  /** Returns the cost that counts now, from both `slots` and `others`. */
-  count(slots: readonly Spending[], others: readonly Spending[], policy: ClientQuota, now: EpochMs): number;
+  add(usage: Spending[], spending: Spending, policy: ClientQuota, now: EpochMs): void;
+  /** Returns the cost that counts now, from both `usage` and `others`. */
+  count(usage: readonly Spending[], others: readonly Spending[], policy: ClientQuota, now: EpochMs): number;
   /**
    * Returns the earliest time, not before `now`, at which at most `maxCost` counts if there is no further
    * usage.
    */
   whenAtMost(
     maxCost: number,
-    slots: readonly Spending[],
+    usage: readonly Spending[],
     others: readonly Spending[],
     policy: ClientQuota,
     now: EpochMs,
@@ -73,7 +73,7 @@ export interface CountingAlgorithm {
   /** Returns how long a lease that is granted now may be used. */
   getLeaseMs(policy: RulePolicy, now: EpochMs): DurationMs;
   /** Merges log entries until at most `maxEntries` remain. */
-  shrink(slots: Spending[], maxEntries: number, policy: ClientQuota): void;
+  shrink(usage: Spending[], maxEntries: number, policy: ClientQuota): void;
 }
 
 /** Returns when usage at `at` stops counting under each of the plans of a rule with `windows`. */
@@ -81,12 +81,12 @@ export const listExpiries = ({ calendar, windows }: RulePolicy, at: EpochMs): Ep
   calendar && windows ? windows.map((unit) => getCalendarWindow({ ...calendar, unit }, at).end) : [];
 
 /** Keeps usage while it counts under any plan, and merges the entries that count alike under all plans. */
-function addToSharedLog(slots: Spending[], spending: Spending, policy: RulePolicy, now: EpochMs): void {
+function addToSharedLog(usage: Spending[], spending: Spending, policy: RulePolicy, now: EpochMs): void {
   const sumRemainingMs = (at: EpochMs): number =>
     listExpiries(policy, at).reduce((sum, end) => sum + Math.max(0, end - now), 0);
-  for (const entry of [...slots.splice(0), spending]) {
+  for (const entry of [...usage.splice(0), spending]) {
     if (sumRemainingMs(entry.at) > 0) {
-      insertSpending(slots, entry, sumRemainingMs);
+      insertSpending(usage, entry, sumRemainingMs);
     }
   }
 }
@@ -94,35 +94,35 @@ function addToSharedLog(slots: Spending[], spending: Spending, policy: RulePolic
 /** Creates an algorithm in which each usage entry counts in full until it expires. */
 function createWindowAlgorithm(getExpiry: (at: EpochMs, policy: RulePolicy) => EpochMs): CountingAlgorithm {
   return {
-    add(slots, spending, policy, now) {
+    add(usage, spending, policy, now) {
       if (policy.windows !== undefined) {
-        addToSharedLog(slots, spending, policy, now);
+        addToSharedLog(usage, spending, policy, now);
         return;
       }
       const expiryFor = (at: EpochMs): EpochMs => getExpiry(at, policy);
-      insertSpending(slots, spending, expiryFor);
-      while (slots.length > 0 && expiryFor((slots[0] as Spending).at) <= now) {
-        slots.shift();
+      insertSpending(usage, spending, expiryFor);
+      while (usage.length > 0 && expiryFor((usage[0] as Spending).at) <= now) {
+        usage.shift();
       }
-      if (slots.length <= USAGE_ENTRIES_MAX) {
+      if (usage.length <= USAGE_ENTRIES_MAX) {
         return;
       }
       // Under this limit, only the newest `limit` units affect decisions. Older usage is merged instead of
       // dropped, because the limit may rise.
-      let newerCost = -(slots[0] as Spending).cost;
-      for (const { cost } of slots) {
+      let newerCost = -(usage[0] as Spending).cost;
+      for (const { cost } of usage) {
         newerCost += cost;
       }
-      mergeSmallestPair(slots, newerCost >= policy.limit && !policy.isChanged ? 2 : slots.length);
+      mergeSmallestPair(usage, newerCost >= policy.limit && !policy.isChanged ? 2 : usage.length);
     },
-    count(slots, others, policy, now) {
+    count(usage, others, policy, now) {
       let sum = 0;
       let first = 0;
-      while (first < slots.length && getExpiry((slots[first] as Spending).at, policy) <= now) {
+      while (first < usage.length && getExpiry((usage[first] as Spending).at, policy) <= now) {
         first += 1;
       }
-      for (let index = first; index < slots.length; index += 1) {
-        sum += (slots[index] as Spending).cost;
+      for (let index = first; index < usage.length; index += 1) {
+        sum += (usage[index] as Spending).cost;
       }
       for (const { at, cost } of others) {
         if (getExpiry(at, policy) > now) {
@@ -131,14 +131,14 @@ function createWindowAlgorithm(getExpiry: (at: EpochMs, policy: RulePolicy) => E
       }
       return sum;
     },
-    whenAtMost(maxCost, slots, others, policy, now) {
+    whenAtMost(maxCost, usage, others, policy, now) {
       const rest = others.length < 2 ? others : [...others].sort((a, b) => a.at - b.at);
-      let [slot, other, sum] = [slots.length - 1, rest.length - 1, 0];
+      let [slot, other, sum] = [usage.length - 1, rest.length - 1, 0];
       // Iterate from newest to oldest, because the newest usage expires last.
       while (slot >= 0 || other >= 0) {
         const isOther =
-          slot < 0 || (other >= 0 && (rest[other] as Spending).at > (slots[slot] as Spending).at);
-        const { at, cost } = (isOther ? rest[other--] : slots[slot--]) as Spending;
+          slot < 0 || (other >= 0 && (rest[other] as Spending).at > (usage[slot] as Spending).at);
+        const { at, cost } = (isOther ? rest[other--] : usage[slot--]) as Spending;
         sum += cost;
         if (sum > maxCost) {
           return later(now, getExpiry(at, policy));
@@ -147,9 +147,9 @@ function createWindowAlgorithm(getExpiry: (at: EpochMs, policy: RulePolicy) => E
       return now;
     },
     getLeaseMs: (policy, now) => between(now, getExpiry(now, policy)),
-    shrink(slots, maxEntries) {
-      while (slots.length > maxEntries) {
-        mergeSmallestPair(slots);
+    shrink(usage, maxEntries) {
+      while (usage.length > maxEntries) {
+        mergeSmallestPair(usage);
       }
     },
   };
@@ -157,19 +157,19 @@ function createWindowAlgorithm(getExpiry: (at: EpochMs, policy: RulePolicy) => E
 
 /**
  * Splits usage into parts, each dated to the time at which it fits. Cost above the limit is debt, which is
- * paid from at most DEBT_FACTOR_MAX later windows. The caller must add each part to `slots` before it reads the
+ * paid from at most DEBT_FACTOR_MAX later windows. The caller must add each part to `usage` before it reads the
  * next.
  * @param reserved the part of the limit that open reservations hold
  */
 export function* splitIntoInstallments(
-  slots: readonly Spending[],
+  usage: readonly Spending[],
   { at, cost }: Spending,
   quota: ClientQuota,
   reserved: number,
 ): Iterable<Spending> {
   const { count: counted, whenAtMost: fallsTo } = getAlgorithm(quota);
   const others = reserved > 0 ? [{ at, cost: reserved }] : [];
-  const immediate = Math.min(cost, Math.max(0, quota.limit - counted(slots, others, quota, at)));
+  const immediate = Math.min(cost, Math.max(0, quota.limit - counted(usage, others, quota, at)));
   if (immediate > 0) {
     yield { at, cost: immediate };
   }
@@ -180,7 +180,7 @@ export function* splitIntoInstallments(
     remaining -= laterLimit
   ) {
     const part = Math.min(remaining, laterLimit);
-    yield { at: fallsTo(laterLimit - part, slots, others, quota, at), cost: part };
+    yield { at: fallsTo(laterLimit - part, usage, others, quota, at), cost: part };
   }
 }
 
@@ -193,27 +193,27 @@ export function* splitIntoInstallments(
  * what one window refills, and the rest is forgiven. A settlement may owe what DEBT_FACTOR_MAX windows refill.
  */
 const tokenBucket: CountingAlgorithm = {
-  add(slots, spending, policy) {
-    const at = later(spending.at, getMergedUntil(slots));
+  add(usage, spending, policy) {
+    const at = later(spending.at, getMergedUntil(usage));
     // No bucket holds more than this, debt included. A larger entry could not be stored.
     const cost = Math.min(spending.cost * policy.grid.lengthMs, 2 * LIMIT_TIMES_WINDOW_MAX);
-    insertSpending(slots, { ...spending, at, cost });
-    tokenBucket.shrink(slots, USAGE_ENTRIES_MAX, policy);
+    insertSpending(usage, { ...spending, at, cost });
+    tokenBucket.shrink(usage, USAGE_ENTRIES_MAX, policy);
   },
-  shrink(slots, maxEntries, policy) {
+  shrink(usage, maxEntries, policy) {
     // Merge the two oldest entries at the time of the later one. This does not change any later result.
-    while (slots.length > maxEntries) {
-      const { at } = slots[1] as Spending;
-      const pair = slots.slice(0, 2);
+    while (usage.length > maxEntries) {
+      const { at } = usage[1] as Spending;
+      const pair = usage.slice(0, 2);
       const cost = computeDeficit(pair, policy, at);
       const isDebt = pair.some((entry) => entry.isDebt) && cost > getMaxDeficit(policy, policy);
-      slots.splice(0, 2, { at, cost, ...(isDebt && { isDebt }) });
+      usage.splice(0, 2, { at, cost, ...(isDebt && { isDebt }) });
     }
   },
-  count: (slots, others, policy, now) =>
-    Math.ceil(computeDeficit(mergeUsage(slots, others, policy, now), policy, now) / policy.grid.lengthMs),
-  whenAtMost(maxCost, slots, others, policy, now) {
-    const all = mergeUsage(slots, others, policy, now);
+  count: (usage, others, policy, now) =>
+    Math.ceil(computeDeficit(mergeUsage(usage, others, policy, now), policy, now) / policy.grid.lengthMs),
+  whenAtMost(maxCost, usage, others, policy, now) {
+    const all = mergeUsage(usage, others, policy, now);
     const from = later(now, all.at(-1)?.at ?? now);
     const excess = computeDeficit(all, policy, from) - maxCost * policy.grid.lengthMs;
     return excess <= 0 ? now : after(from, durationMs(Math.ceil(excess / policy.limit)));
@@ -225,26 +225,26 @@ const tokenBucket: CountingAlgorithm = {
  * In a bucket's full log, the first entry summarizes all earlier usage and has consumed the refill up to its
  * time. No other usage may be dated before that time.
  */
-export const getMergedUntil = (slots: readonly Spending[]): EpochMs =>
-  slots.length < USAGE_ENTRIES_MAX ? NEVER : (slots[0] as Spending).at;
+export const getMergedUntil = (usage: readonly Spending[]): EpochMs =>
+  usage.length < USAGE_ENTRIES_MAX ? NEVER : (usage[0] as Spending).at;
 
 /**
  * Adds `others` to the log. A lease that may be spent later counts as spent now. Otherwise the bucket would
  * appear to have tokens when it has none.
  */
 function mergeUsage(
-  slots: readonly Spending[],
+  usage: readonly Spending[],
   others: readonly Spending[],
   { grid }: RulePolicy,
   now: EpochMs,
 ): readonly Spending[] {
   if (others.length === 0) {
-    return slots;
+    return usage;
   }
   return [
-    ...slots,
+    ...usage,
     ...others.map(({ at, cost }) => ({
-      at: earlier(later(at, getMergedUntil(slots)), now),
+      at: earlier(later(at, getMergedUntil(usage)), now),
       cost: cost * grid.lengthMs,
     })),
   ].sort((a, b) => a.at - b.at);
@@ -260,7 +260,7 @@ const getMaxDeficit = ({ limit, burst = limit }: BucketLimit, { grid }: RulePoli
  * Returns how far the bucket is from full at `time`. The bucket refills at the rate of the limit that applied
  * in each period. A lower limit forgives more debt, but only while it applies.
  */
-export function computeDeficit(slots: readonly Spending[], quota: ClientQuota, time: EpochMs): number {
+export function computeDeficit(usage: readonly Spending[], quota: ClientQuota, time: EpochMs): number {
   const { former = [] } = quota;
   let [sum, last, index] = [0, NEVER, 0];
   /** The deficit that settlements have left. The ordinary cap does not forgive it. */
@@ -281,8 +281,8 @@ export function computeDeficit(slots: readonly Spending[], quota: ClientQuota, t
       getMaxDeficit(bucketLimit, quota),
       getMaxDeficit(currentLimit, quota),
     );
-    for (; index < slots.length; index += 1) {
-      const { at, cost, isDebt } = slots[index] as Spending;
+    for (; index < usage.length; index += 1) {
+      const { at, cost, isDebt } = usage[index] as Spending;
       if (at >= until) {
         return;
       }
@@ -319,7 +319,7 @@ export const getAlgorithm = ({ algorithm }: RulePolicy): CountingAlgorithm => CO
 
 /** Removes `cost` from the usage entries that are closest to the time `chargedAt`, and that still count. */
 export function refundUsageAt(
-  slots: Spending[],
+  usage: Spending[],
   { at: chargedAt, cost }: Spending,
   quota: ClientQuota,
   now: EpochMs,
@@ -330,70 +330,70 @@ export function refundUsageAt(
     refillsEvenly || listExpiries(quota, at).reduce(later, after(at, getLeaseMs(quota, at))) > now;
   // A bucket's log has no entry for a charge that it has never seen, or has merged long ago.
   const getRefillMs = (): number => ((quota.burst ?? quota.limit) / quota.limit + 1) * quota.grid.lengthMs;
-  const hasRefilled = refillsEvenly && now - chargedAt > getRefillMs() && !slots.some(({ isDebt }) => isDebt);
+  const hasRefilled = refillsEvenly && now - chargedAt > getRefillMs() && !usage.some(({ isDebt }) => isDebt);
   if (!counts(chargedAt) || hasRefilled) {
     return;
   }
   const getDistance = ({ at, spanMs = durationMs(0) }: Spending): number =>
     Math.max(0, chargedAt - at, at - spanMs - chargedAt);
-  const closest = slots.filter(({ at }) => counts(at)).sort((a, b) => getDistance(a) - getDistance(b));
-  removeCost(slots, closest, refillsEvenly ? cost * quota.grid.lengthMs : cost);
+  const closest = usage.filter(({ at }) => counts(at)).sort((a, b) => getDistance(a) - getDistance(b));
+  removeCost(usage, closest, refillsEvenly ? cost * quota.grid.lengthMs : cost);
 }
 
 /**
  * Removes a charge from the log, as if it had never been made. In a window algorithm, that never takes newer usage. A
  * bucket's charge can have several entries from `at` on, and the oldest go first, so that the rest count no earlier.
  */
-export function cancelUsage(slots: Spending[], { at, cost }: Spending, quota: ClientQuota): void {
+export function cancelUsage(usage: Spending[], { at, cost }: Spending, quota: ClientQuota): void {
   if (at === NEVER) {
     return;
   }
   if (ALGORITHMS[quota.algorithm].refillsEvenly) {
     // The entry that summarizes a full log may no longer contain the part that had refilled by its time.
-    const refilled = quota.limit * Math.max(0, getMergedUntil(slots) - at);
-    const newer = slots.filter((entry) => entry.at >= at);
+    const refilled = quota.limit * Math.max(0, getMergedUntil(usage) - at);
+    const newer = usage.filter((entry) => entry.at >= at);
     // A refund of older usage may have taken this charge's entries instead.
-    const older = slots.filter((entry) => entry.at < at).reverse();
-    removeCost(slots, [...newer, ...older], cost * quota.grid.lengthMs - refilled);
+    const older = usage.filter((entry) => entry.at < at).reverse();
+    removeCost(usage, [...newer, ...older], cost * quota.grid.lengthMs - refilled);
     return;
   }
   // Every reply cancels its own charge, which is at the end of a long log.
   const newest: Spending[] = [];
-  for (let index = slots.length - 1, found = 0; index >= 0 && found < cost; index -= 1) {
-    const entry = slots[index] as Spending;
+  for (let index = usage.length - 1, found = 0; index >= 0 && found < cost; index -= 1) {
+    const entry = usage[index] as Spending;
     if (entry.at - (entry.spanMs ?? 0) > at) {
       continue;
     }
     newest.push(entry);
     found += entry.cost;
   }
-  removeCost(slots, newest, cost);
+  removeCost(usage, newest, cost);
 }
 
 /** Removes an amount from these entries of the log, in their order. */
-export function removeCost(slots: Spending[], entries: readonly Spending[], amount: number): void {
+export function removeCost(usage: Spending[], entries: readonly Spending[], amount: number): void {
   let remaining = amount;
   for (const entry of entries) {
     if (remaining <= 0) {
       return;
     }
     const rest = entry.cost > remaining ? [{ ...entry, cost: entry.cost - remaining }] : [];
-    slots.splice(slots.lastIndexOf(entry), 1, ...rest);
+    usage.splice(usage.lastIndexOf(entry), 1, ...rest);
     remaining -= entry.cost;
   }
 }
 
 /** Removes `cost` from the newest usage entries. */
-export function refundUsage(slots: Spending[], cost: number, policy: RulePolicy): void {
+export function refundUsage(usage: Spending[], cost: number, policy: RulePolicy): void {
   // With an even refill, log entries are in units of cost × window.
   let remaining = ALGORITHMS[policy.algorithm].refillsEvenly ? cost * policy.grid.lengthMs : cost;
   while (remaining > 0) {
-    const last = slots.pop();
+    const last = usage.pop();
     if (last === undefined) {
       return;
     }
     if (last.cost > remaining) {
-      slots.push({ ...last, cost: last.cost - remaining });
+      usage.push({ ...last, cost: last.cost - remaining });
     }
     remaining -= last.cost;
   }

@@ -22,15 +22,15 @@ export function splitCost(account: Account, spending: Spending, now: EpochMs): I
   // Open reservations will be charged to this period too. Otherwise its end would forgive that much of the debt.
   const isCurrent = ALGORITHMS[quota.algorithm].hasFixedWindows && getPeriodEnd(quota, spending.at) > now;
   const reserved = isCurrent ? Math.max(0, account.leases.queue.reservedCost - shares) : 0;
-  return splitIntoInstallments(account.slots, spending, usable, reserved);
+  return splitIntoInstallments(account.usage, spending, usable, reserved);
 }
 
 /** Removes a fixed window's debt from the log, and returns its installments. */
 export function takeDebt(account: Account, now: EpochMs): Spending[] {
   const end = getPeriodEnd(account.policy, now);
-  const installments = account.slots.filter(({ at }) => at >= end);
+  const installments = account.usage.filter(({ at }) => at >= end);
   if (installments.length > 0) {
-    account.slots = account.slots.filter(({ at }) => at < end);
+    account.usage = account.usage.filter(({ at }) => at < end);
   }
   return installments;
 }
@@ -45,23 +45,23 @@ export function rescheduleDebt(
   previousEnd: EpochMs,
   now: EpochMs,
 ): void {
-  const { policy, slots } = account;
+  const { policy, usage } = account;
   const end = getPeriodEnd(policy, now);
   let rest = sumCosts(installments);
 
   // A limit of 0 pays nothing, so the debt waits for the next limit or purchase.
   if (getBaseQuota(account).none) {
-    slots.push(...(end === previousEnd ? installments : [{ at: end, cost: rest }]));
+    usage.push(...(end === previousEnd ? installments : [{ at: end, cost: rest }]));
     return;
   }
 
   for (const part of splitCost(account, { at: now, cost: rest }, now)) {
-    getAlgorithm(policy).add(slots, part, getQuota(account), now);
+    getAlgorithm(policy).add(usage, part, getQuota(account), now);
     rest -= part.cost;
   }
 
   // A small limit gets only so many installments. The last one has the rest, which a higher limit would still pay.
   if (rest > 0) {
-    slots.push({ at: later(end, slots.at(-1)?.at ?? end), cost: rest });
+    usage.push({ at: later(end, usage.at(-1)?.at ?? end), cost: rest });
   }
 }

@@ -25,12 +25,12 @@ function startWindow(account: Account, at: EpochMs): void {
 
 /** Moves the window's start to `now`, unless a window is open. The next charge or reservation stores the result. */
 export function advanceWindow(account: Account, now: EpochMs): void {
-  const { policy, slots, leases, previousWindowEnd } = account;
+  const { policy, usage, leases, previousWindowEnd } = account;
   if (policy.startsOnRequest !== true) {
     return;
   }
   const times = [
-    ...slots.map(({ at }) => at),
+    ...usage.map(({ at }) => at),
     ...leases.queue.all.map(({ heldAt }) => heldAt),
     ...Array.from(leases.all.values(), ({ granted }) => granted?.at ?? NEVER),
   ].filter((at) => at !== NEVER);

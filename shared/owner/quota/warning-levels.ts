@@ -49,9 +49,9 @@ export function listLevels(account: Account): number[] {
 export function measureUsage(account: Account, now: EpochMs): Usage {
   const { leases } = account;
   const quota = getShownQuota(account, now);
-  const slots = omitCharges(account, leases.getOpenCharges(now));
+  const usage = omitCharges(account, leases.getOpenCharges(now));
   return {
-    used: getAlgorithm(quota).count(slots, leases.getAssumedUsage(now), quota, now),
+    used: getAlgorithm(quota).count(usage, leases.getAssumedUsage(now), quota, now),
     limit: getCapacity(quota),
   };
 }

@@ -84,7 +84,7 @@ export const CHANGE_MUTANTS: readonly Mutant[] = [
       edit(
         "owner/quota/change.ts",
         "  account.change = change;",
-        "  account.change = change;\n  account.slots.length = 0;",
+        "  account.change = change;\n  account.usage.length = 0;",
       ),
     ],
     caughtBy: ["max-overshoot"],

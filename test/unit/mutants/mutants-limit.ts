@@ -166,7 +166,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
       edit(
         "owner/quota/request-limit.ts",
         APPLY,
-        `  if (request.rule.threshold !== account.policy.threshold) account.slots = [];\n${APPLY}`,
+        `  if (request.rule.threshold !== account.policy.threshold) account.usage = [];\n${APPLY}`,
       ),
     ],
     caughtBy: ["own-limit"],
@@ -268,8 +268,8 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/commands/adjustments.ts",
-        "refundUsage(account.slots, logged,",
-        "refundUsage(account.slots, 0,",
+        "refundUsage(account.usage, logged,",
+        "refundUsage(account.usage, 0,",
       ),
     ],
     caughtBy: ["limit-no-false-rejections", "escalation"],
@@ -296,8 +296,8 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/commands/adjustments.ts",
-        "refundUsage(account.slots, logged,",
-        "refundUsage(account.slots, 2 * logged,",
+        "refundUsage(account.usage, logged,",
+        "refundUsage(account.usage, 2 * logged,",
       ),
     ],
     caughtBy: ["own-limit"],

@@ -31,7 +31,7 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
       edit(
         "owner/leases/grant-charges.ts",
         "if (cost > 0) {",
-        "cancelUsage(account.slots, charge, account.policy); if (cost < 0) {",
+        "cancelUsage(account.usage, charge, account.policy); if (cost < 0) {",
       ),
     ],
     caughtBy: ["max-overshoot"],
@@ -42,8 +42,8 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/leases/grant-charges.ts",
-        "(account.slots, entry,",
-        "(account.slots, { ...entry, at: entry.at - 300 },",
+        "(account.usage, entry,",
+        "(account.usage, { ...entry, at: entry.at - 300 },",
       ),
     ],
     caughtBy: ["max-overshoot"],
@@ -78,7 +78,7 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
         "if (decision.needsRevocation)",
         `const first = getLatestCharge(record);
         if (first !== undefined) {
-          cancelUsage(account.slots, first, policy);
+          cancelUsage(account.usage, first, policy);
           record.spent -= first.cost;
           record.charges = record.charges.filter((charge) => charge !== first);
         }

@@ -63,7 +63,7 @@ export const SHEDDING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "while a rule sheds, an owner writes no row for a lease, or beyond the local allowance",
-    edits: [edit(FIRST_WRITE, "!holdsQuota && sumCosts(account.slots) <= allowance", "true")],
+    edits: [edit(FIRST_WRITE, "!holdsQuota && sumCosts(account.usage) <= allowance", "true")],
     ...SMALL_HUBS,
     caughtBy: ["write-ahead"],
   },

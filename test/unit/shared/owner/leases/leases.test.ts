@@ -55,8 +55,8 @@ describe("the owner of a client at many isolates", () => {
     const { account } = crowded;
     const row = encodeRow(account, T0);
     expect(row.byteLength).toBeLessThan(2_000_000);
-    const { slots, leases } = decodeRow(row) ?? {};
-    expect(slots).toEqual(account.slots);
+    const { usage, leases } = decodeRow(row) ?? {};
+    expect(usage).toEqual(account.usage);
     expect(leases).toEqual(account.leases);
   });
 

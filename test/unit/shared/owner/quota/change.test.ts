@@ -259,9 +259,9 @@ it("a lowered limit drops no usage that counts under the deployed limit, even be
   account.change = { id: 1, until: epochMs(now() + HOUR), limit: 10 };
   const { add, count: counted } = getAlgorithm(account.policy);
   for (let ms = 1; ms <= USAGE_ENTRIES_MAX + 50; ms += 1) {
-    add(account.slots, { at: epochMs(now() - ms), cost: 1 }, getQuota(account), now());
+    add(account.usage, { at: epochMs(now() - ms), cost: 1 }, getQuota(account), now());
   }
-  expect(counted(account.slots, [], account.policy, now())).toBe(USAGE_ENTRIES_MAX + 50);
+  expect(counted(account.usage, [], account.policy, now())).toBe(USAGE_ENTRIES_MAX + 50);
 });
 
 it("a change to a limit of 0 does not reject a client with an override that was exhausted a moment ago", () => {
