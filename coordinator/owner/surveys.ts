@@ -3,7 +3,8 @@
 import { sleep } from "../../platform/timer.ts";
 import { getAccountName } from "../../shared/owner/accounts.ts";
 import { listSilentHolders, type SurveyFindings } from "../../shared/owner/commands/inspection.ts";
-import { getCommandName, isInspection } from "../../shared/owner/commands/table.ts";
+import { isInspection } from "../../shared/owner/commands/table.ts";
+import { getCommandName } from "../../shared/protocol/command-table.ts";
 import type { Command } from "../../shared/protocol/commands.ts";
 import { type Announcement, type LeaseRequest, REVOKE_TIMEOUT } from "../../shared/protocol/messages.ts";
 import { type DurationMs, durationMs, epochMs } from "../../shared/time.ts";
