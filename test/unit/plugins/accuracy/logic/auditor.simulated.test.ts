@@ -68,7 +68,7 @@ describe("the audit events of a request", () => {
     expect(observed.request("ip=203.0.113.10", 2).auditEvents).toEqual([]);
     const { auditEvents } = observed.request(CLIENT, 2);
     const [account] = [...world.owners.values()].at(-1)?.current?.accounts.values() ?? [];
-    expect(auditEvents).toMatchObject([{ cost: 2, at: account?.slots[0]?.at, isOverridden: false }]);
+    expect(auditEvents).toMatchObject([{ cost: 2, at: account?.usage[0]?.at, isOverridden: false }]);
     expect(
       new AuditedIsolate(createWorld([exactRule]), 0, { isAudited: () => false }).request(CLIENT).auditEvents,
     ).toEqual([]);
