@@ -1,10 +1,10 @@
 /** Gzipped sizes in KiB, as Wrangler reports them. An isolate fetches and parses its whole bundle before its first request. */
 
-/** The limits that `npm run bundle` enforces, with room for ordinary changes. */
+/** The limits that `npm run bundle` enforces: about 1 KiB above each size. */
 export const GZIP_KIB_MAX = {
-  init: { minified: 240, default: 303 },
-  separate: { minified: 175, default: 218 },
-  dashboard: { minified: 431, default: 516 },
+  init: { minified: 240, default: 296 },
+  separate: { minified: 174.5, default: 213 },
+  dashboard: { minified: 435.5, default: 510 },
   client: 11,
-  proxy: 308,
+  proxy: 315.5,
 } as const;
