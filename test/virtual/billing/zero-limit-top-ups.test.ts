@@ -1,6 +1,6 @@
 /** A top-up for a customer whose limit is 0. */
 import { expect, it } from "vitest";
-import { DAY, deploy } from "../support/deployment.ts";
+import { DAY, deploy, MINUTE } from "../support/deployment.ts";
 
 const PLANS = { limit: 10, limits: { prepaid: 0, pro: 100 }, window: "month" } as const;
 
@@ -11,7 +11,7 @@ async function start(rule: object) {
 
 it.each([
   ["the rule", { limit: 0, window: "month" }, {}, "2027-02-01"],
-  ["a fixed window", { limit: 0, window: "7d", algorithm: "fixed-window" }, {}, "2027-01-17T00:01Z"],
+  ["a fixed window", { limit: 0, window: "7d", algorithm: "fixed-window", align: "clock" }, {}, "2027-01-14"],
   ["a plan", PLANS, { plan: "prepaid" }, "2027-02-01"],
   ["a plan with an anchor", PLANS, { plan: "prepaid", anchor: "2026-12-20" }, "2027-01-20"],
   ["the call", PLANS, { limit: 0 }, "2027-02-01"],
@@ -28,6 +28,18 @@ it.each([
   expect([await isAllowed(31), await isAllowed(29)]).toEqual([false, true]);
   await site.advanceTo(end);
   expect(await isAllowed(1)).toBe(false);
+});
+
+it.each(["clock", "key"])("ends with a running fixed window (align: %s)", async (align) => {
+  const { site, limiter } = await start({ ...PLANS, window: "7d", algorithm: "fixed-window", align });
+  const prepaid = { plan: "prepaid" };
+  const { reset } = await limiter.limit("api", "ann");
+  await site.advanceTo(reset - MINUTE);
+  await limiter.topUp("api", "ann", 50, prepaid);
+
+  expect(await limiter.peek("api", "ann", prepaid)).toMatchObject({ remaining: 50 });
+  await site.advanceTo(reset + MINUTE);
+  expect(await limiter.peek("api", "ann", prepaid)).toMatchObject({ remaining: 0 });
 });
 
 it('under the window "forever", it does not end', async () => {
