@@ -182,7 +182,7 @@ const buildUnexportedProblem = (main: string): BindingProblem => ({
 const buildMissingBindingProblem = ({ at }: Scope): BindingProblem => ({
   binding: "KEY_OWNER",
   message:
-    "the Durable Object binding KEY_OWNER is missing. It is required with a compatibility date before 2025-11-17",
+    "the Durable Object binding KEY_OWNER is missing. With a compatibility date before 2025-11-17, add it or the flag enable_ctx_exports",
   at: [...at, "durable_objects", "bindings"],
   additions: [
     {
