@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { parse } from "smol-toml";
 import { expect, it, onTestFinished } from "vitest";
 import { runWorkers } from "../cluster/workers.ts";
-import { ADD_LIMITS, findSectionBlocks } from "./docs.ts";
+import { findSectionBlocks, readRepositoryFile } from "./docs.ts";
 import { bin, createProject, getStatuses, onecount, replaceInFile, run, startDevServer } from "./tools.ts";
 import { startInWorkerd } from "./workerd.ts";
 
@@ -42,7 +42,7 @@ it("the rule of --path /login, edited to 5 per 15 minutes, allows 5 of 9 attempt
 it("a login limit and the manual's first API limit work when they are appended to the configuration that init wrote", async () => {
   const folder = createShop("guide");
   expect(await onecount(folder, "init", "--no-verify")).toMatchObject({ code: 0, stderr: "" });
-  const api = findSectionBlocks(ADD_LIMITS, "1. Limit a route").find(({ language }) => language === "toml");
+  const [api] = findSectionBlocks(`\n## top\n${readRepositoryFile("docs/reference/rules.md")}`, "top");
   const login =
     '[vars.RULES.login]\nmatch = { path = "/login", methods = ["POST"] }\nlimit = 5\nwindow = "15m"\n';
   // The long window keeps the result independent of the machine's speed.

@@ -94,7 +94,7 @@ describe("the package", () => {
       .flatMap((file) =>
         Array.from(
           readFileSync(join(getPackageFolder(), file), "utf8").matchAll(
-            /^(?:import|export) .*?"([^"]+)";$/gm,
+            /(?:^|[;}])(?:import|export)(?:[^;"=(]*from)? ?"([^"]+)"/gm,
           ),
           ([, target = ""]) => target.replace(/^\.\/.*/, "itself").replace(/^node:.*/, "Node"),
         ),
