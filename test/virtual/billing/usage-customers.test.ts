@@ -13,7 +13,7 @@ async function start() {
   const site = await deploy({
     start: "2027-01-05T00:10Z",
     rules: { api: { match: false, limit: 1_000, window: "1m", usage: true } },
-    constants: { NEW_CLIENTS_MAX: MILLION, LEDGER_MAX: MILLION / 10, USAGE_RESULT_ROWS_MAX: MILLION / 10 },
+    constants: { NEW_CLIENTS_MAX: MILLION, LEDGER_MAX: MILLION / 25, USAGE_RESULT_ROWS_MAX: MILLION / 10 },
   });
   const { limiter, service } = site.startIsolate();
 
