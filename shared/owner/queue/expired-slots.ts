@@ -19,13 +19,13 @@ const LATE_SETTLEMENT_MIN: DurationMs = durationMs(86_400_000);
  */
 export const EXPIRED_SLOTS_MAX = 1_024;
 
-/** With credits, a charge is dated to the period of its grant, which can end this long before the expiry. */
+/** With purchases, a charge is dated to the period of its grant, which can end this long before the expiry. */
 const BACKDATING_MAX: DurationMs = SLOT_HOLD_MAX;
 
-const getDeadline = ({ policy, credits }: Account, expiredAt: EpochMs): EpochMs =>
+const getDeadline = ({ policy, ledger }: Account, expiredAt: EpochMs): EpochMs =>
   after(
     expiredAt,
-    durationMs(Math.max(LATE_SETTLEMENT_MIN, getReportWindow(policy)) + (credits ? BACKDATING_MAX : 0)),
+    durationMs(Math.max(LATE_SETTLEMENT_MIN, getReportWindow(policy)) + (ledger ? BACKDATING_MAX : 0)),
   );
 
 /** Adds newly expired reservations, and forgets those that can no longer be settled. */

@@ -4,9 +4,10 @@ import type { RulePolicy } from "../../protocol/policy.ts";
 import { getCapacity } from "../../rules/bounds/capacity.ts";
 import type { EpochMs } from "../../time.ts";
 import type { Account } from "../account.ts";
+import { addPurchases } from "../billing/billing.ts";
 import { getAlgorithm } from "./algorithms.ts";
 import { getBaseQuota } from "./period-quota.ts";
-import { getRequestLimit, getShownQuota, isSuspended, omitCharges } from "./quota.ts";
+import { getRequestLimit, isSuspended, omitCharges } from "./quota.ts";
 
 /** A level of `warn_remaining` has this added, which puts it above every level of `warn_at`. */
 export const REMAINING_OFFSET = 2;
@@ -35,12 +36,12 @@ export const listFractions = ({ warnAt, warnAgainAt = [] }: RulePolicy): readonl
 
 /** Under a limit of 0, the levels of `warn_at` refer to the credits instead (`warning.ts`). */
 export function listLevels(account: Account): number[] {
-  const { policy, purchase, credits, topUp } = account;
+  const { policy, purchase, credits, ledger } = account;
   const limit = getPlanLimit(account);
 
   // A level above the whole quota is not meant for a client that has bought nothing.
   const quota = Math.max(limit, Math.min(getRequestLimit(account), policy.burst ?? Infinity));
-  const hasBought = (purchase ?? credits ?? topUp) !== undefined;
+  const hasBought = Boolean(purchase ?? credits ?? ledger?.topUp);
   const amounts = policy.warnRemaining?.filter((amount) => hasBought || amount < quota) ?? [];
   return [...(limit > 0 ? listFractions(policy) : []), ...amounts.map((amount) => amount + REMAINING_OFFSET)];
 }
@@ -48,7 +49,7 @@ export function listLevels(account: Account): number[] {
 /** Leases, reservations, and charges that another rule may still undo count as left. */
 export function measureUsage(account: Account, now: EpochMs): Usage {
   const { leases } = account;
-  const quota = getShownQuota(account, now);
+  const quota = addPurchases(account, getBaseQuota(account), true);
   const usage = omitCharges(account, leases.getOpenCharges(now));
   return {
     used: getAlgorithm(quota).count(usage, leases.getAssumedUsage(now), quota, now),

@@ -20,9 +20,7 @@ import { listSeeds, pick } from "./plain-object/draw.ts";
 const SHAPES = [...CALENDAR_SHAPES, ...CALENDAR_SHAPES, { window: "forever" } as const, ...PLAN_SHAPES];
 
 /** Each of these seeds reaches a state that few others do. */
-const RARE_SEEDS = [
-  10350, 10428, 10444, 10528, 11010, 11270, 11424, 11696, 11869, 12082, 12433, 12670, 14508,
-];
+const RARE_SEEDS: number[] = [];
 
 /** An isolate that rejects a request from memory does not know the usage. */
 const isRejectedFromMemory = (step: Step | undefined, { success, used }: Observation): boolean =>

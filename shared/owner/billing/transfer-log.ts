@@ -5,7 +5,7 @@ import { CREDIT_REFUND_TTL } from "../../protocol/credits.ts";
 import { parseTransferId, type TransferLog } from "../../protocol/transfer.ts";
 import { after, type EpochMs, later, NEVER } from "../../time.ts";
 import type { Account } from "../account.ts";
-import { getCreditsExpiry } from "./credits.ts";
+import { getCreditsExpiry } from "./purchases.ts";
 
 /** Returns the times that identify the account's balance, and the balances that were added to it. */
 export const listOrigins = ({ credits }: Account): number[] => [

@@ -11,21 +11,11 @@ export interface Balance {
   readonly owed: number;
 }
 
-export const sumLots = (lots: Lots): number => lots.reduce((sum, { amount }) => sum + amount, 0);
+export const sumLots = (lots: readonly { readonly amount: number }[]): number =>
+  lots.reduce((sum, { amount }) => sum + amount, 0);
 
-/** Keeps the order of the lots, and joins neighbors with the same expiry time. */
-export function appendLots(first: Lots, second: Lots): Lots {
-  const lots = [...first];
-  for (const lot of second) {
-    const last = lots.at(-1);
-    if (last?.until === lot.until) {
-      lots[lots.length - 1] = { ...last, amount: last.amount + lot.amount };
-    } else {
-      lots.push(lot);
-    }
-  }
-  return lots;
-}
+/** Returns the balance, which is negative if the client owes credits. */
+export const getBalance = ({ lots, owed }: Balance): number => sumLots(lots) - owed;
 
 /** Sorts the lots by expiry time, and joins those with the same. */
 function mergeLots(first: Lots, second: Lots): Lots {

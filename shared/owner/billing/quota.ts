@@ -1,0 +1,116 @@
+/** What the plan and the purchases have left. Nothing here changes the account. */
+import type { Lots } from "../../protocol/credits.ts";
+import type { EpochMs } from "../../time.ts";
+import type { Account } from "../account.ts";
+import type { ClientQuota } from "../quota/algorithms.ts";
+import { getOwnLimit, isSuspended, readLimit } from "../quota/period-quota.ts";
+import { type Balance, deposit, sumLots } from "./balance.ts";
+import { contains, type Filter, isCounted, isHeld, isPurchase, listPostings, sumPostings } from "./ledger.ts";
+import type { Period } from "./state.ts";
+
+/** A period that can still be charged: the ledger's own, or the previous one. */
+export type OpenPeriod = Period & { readonly topUp: number; readonly planUsage?: number };
+
+export function findPeriod({ ledger }: Account, at: EpochMs): OpenPeriod | undefined {
+  return [ledger, ledger?.previous].find((period) => period && at >= period.start);
+}
+
+export const hasPurchases = ({ credits, ledger }: Account): boolean =>
+  ledger !== undefined && (credits !== undefined || ledger.topUp > 0 || ledger.postings.some(isPurchase));
+
+export const sumLog = ({ usage }: Account, period: Period): number =>
+  usage.reduce((sum, { at, cost }) => (contains(period, at) ? sum + cost : sum), 0);
+
+/** Returns what the plan has paid for in a period, without open reservations. */
+export const countPlanUsage = (account: Account, period: OpenPeriod): number =>
+  period.planUsage ?? sumLog(account, period) - sumPostings(account, isCounted);
+
+/** Returns the part of a period's quota that open reservations hold (rule 4). */
+function sumPlanHolds(account: Account, period: OpenPeriod): number {
+  const isDated = hasPurchases(account);
+  let sum = -sumPostings(account, (one) => isHeld(one) && contains(period, one.at));
+  for (const { isNotified, cost, heldAt, countsFromGrant } of account.leases.queue.all) {
+    const isInPeriod = isDated || countsFromGrant ? contains(period, heldAt) : period.planUsage === undefined;
+    sum += isNotified && isInPeriod ? cost : 0;
+  }
+  return sum;
+}
+
+/** Returns what the plan has left under this limit. It is negative if the usage is above the limit. Leases take nothing (rule 6). */
+export const getFreeQuota = (account: Account, period: OpenPeriod, limit: number): number =>
+  limit - countPlanUsage(account, period) - sumPlanHolds(account, period);
+
+export const spendsTopUpOf =
+  (period: Period): Filter =>
+  ({ source, end, state }) =>
+    source === "top-up" && end === period.end && state !== "reset";
+
+export const getFreeTopUp = (account: Account, period: OpenPeriod): number =>
+  period.topUp - sumPostings(account, spendsTopUpOf(period));
+
+/** Returns the part of the counter that credits have paid for. */
+export const getSpentCredits = (account: Account): number =>
+  sumPostings(account, (one) => one.source === "credit" && isCounted(one));
+
+/** The result includes credits that have expired since they were reserved. */
+export const listHeldCredits = (account: Account): Lots =>
+  listPostings(account).flatMap(({ amount, until, state }) =>
+    until && state === "held" ? { amount, until } : [],
+  );
+
+/** Returns the balance as it would be if all reservations were cancelled at `now`. */
+export const addHeldCredits = (account: Account, balance: Balance, now: EpochMs): Balance =>
+  deposit(balance, listHeldCredits(account), now);
+
+/**
+ * Raises the plan's limit by the purchases, and by all that counts against it although the plan has not paid for it.
+ * @param cancelsHolds returns the limit as it would be if all reservations were cancelled
+ */
+export function addPurchases(account: Account, quota: ClientQuota, cancelsHolds = false): ClientQuota {
+  const { ledger, credits, leases } = account;
+  if (ledger === undefined || !hasPurchases(account) || isSuspended(account)) {
+    return quota;
+  }
+
+  const limit = readLimit(quota);
+  const creditsLeft = sumLots(credits?.lots ?? []);
+  const left = creditsLeft + (limit > 0 ? getFreeTopUp(account, ledger) : 0);
+  const held = sumPostings(account, isHeld);
+  // Without credits, a limit of 0 denies access again. The end of the period would not help.
+  if (limit + left + held === 0) {
+    return quota;
+  }
+
+  const free = cancelsHolds ? limit - countPlanUsage(account, ledger) : getFreeQuota(account, ledger, limit);
+  const overage = sumPostings(account, (one) => isCounted(one) && !isPurchase(one));
+  const reserved = leases.queue.all.reduce(
+    (sum, { isNotified, cost, heldAt, countsFromGrant }) =>
+      isNotified && !(countsFromGrant && heldAt < ledger.start) ? sum + cost : sum,
+    0,
+  );
+  // Usage above the limit takes nothing from a purchase (rule 1), so it is added too while there is one.
+  const unused = left + held > 0 ? Math.max(0, free - overage) + left : free - overage;
+  const total = sumLog(account, ledger) + (cancelsHolds ? held : reserved) + unused;
+  if (total === limit) {
+    return quota;
+  }
+
+  const topUp = total - limit;
+  const fromCredits = topUp - (limit > 0 ? ledger.topUp : 0);
+  return {
+    ...quota,
+    none: false,
+    limit: total,
+    purchased: topUp,
+    ...(credits && fromCredits > 0 && { credits: fromCredits }),
+  };
+}
+
+/** Whether the client has credits, and has used up the plan's quota and its top-ups. */
+export function hasOnlyCredits(account: Account): boolean {
+  const { ledger, credits } = account;
+  const limit = getOwnLimit(account);
+  const isUsedUp = (period: OpenPeriod): boolean =>
+    limit === 0 || (getFreeQuota(account, period, limit) <= 0 && getFreeTopUp(account, period) === 0);
+  return ledger !== undefined && Boolean(credits?.lots.length) && isUsedUp(ledger);
+}

@@ -1,0 +1,184 @@
+/** What a refund undoes (rule 7). */
+import { ALGORITHMS } from "../../algorithms/table.ts";
+import type { Adjustment } from "../../protocol/commands.ts";
+import { type Spending, sumCosts } from "../../spending.ts";
+import type { EpochMs } from "../../time.ts";
+import type { Account } from "../account.ts";
+import { findChargeEntry } from "../queue/expired-slots.ts";
+import type { ExpiredSlot } from "../queue/slot-queue.ts";
+import {
+  cancelUsage,
+  getAlgorithm,
+  refundUsage,
+  refundUsageAt,
+  sumRemainingMs,
+} from "../quota/algorithms.ts";
+import { getBaseQuota, getLastExpiry, getPeriodEnd } from "../quota/period-quota.ts";
+import { sumLots } from "./balance.ts";
+import { addDebt, takeDebt } from "./debt.ts";
+import {
+  addFigures,
+  changeLog,
+  contains,
+  type Filter,
+  hasPeriods,
+  isCounted,
+  isPurchase,
+  listPostings,
+  sumPostings,
+  undo,
+} from "./ledger.ts";
+import { notePlanUsage, settleUp } from "./payments.ts";
+import { countPlanUsage, findPeriod, hasPurchases } from "./quota.ts";
+import { releaseHold } from "./reservations.ts";
+import { ABANDONED } from "./state.ts";
+
+/** An expired reservation, what purchases have paid for it, and the part of the plan's share that still counts. */
+type ExpiredCharge = readonly [slot: ExpiredSlot, prepaid: number, planShare: number];
+
+function listExpiredCharges(account: Account, now: EpochMs): ExpiredCharge[] {
+  const byTicket = Map.groupBy(listPostings(account), ({ ticket }) => ticket);
+  return account.leases.queue.expired.map((slot) => {
+    const prepaid = sumLots(byTicket.get(slot.ticket) ?? []);
+    const counts = findChargeEntry(account, slot.at) >= 0 && getLastExpiry(account.policy, slot.at) > now;
+    return [slot, prepaid, counts ? slot.cost - prepaid : 0];
+  });
+}
+
+/** Returns the log without the postings, and without the expired reservations. */
+function listSettledUsage(account: Account, now: EpochMs): readonly Spending[] {
+  const view = { ...account };
+  for (const { at, amount } of hasPeriods(account) ? listPostings(account).filter(isCounted) : []) {
+    changeLog(view, { at, cost: -amount }, now);
+  }
+  for (const [{ at }, , planShare] of listExpiredCharges(account, now)) {
+    changeLog(view, { at, cost: -planShare }, now);
+  }
+  return view.usage;
+}
+
+/** Undoes the plan's usage of one period, starting with what counts in the same windows as the charge. Returns how much that is. */
+function refundPeriod(account: Account, { at, cost }: Spending, now: EpochMs): number {
+  const { policy } = account;
+  const getRank = (time: EpochMs): number => sumRemainingMs(policy, time, now);
+  const end = getPeriodEnd(policy, at);
+  // Usage of an earlier period may still count in a longer window.
+  const entries = listSettledUsage(account, now).filter((one) =>
+    end > now ? getPeriodEnd(policy, one.at) === end : getRank(at) > 0 && getRank(one.at) === getRank(at),
+  );
+  const older = entries.filter((entry) => getRank(entry.at) <= getRank(at));
+
+  let missing = cost;
+  for (const entry of [...older.toReversed(), ...entries.slice(older.length)]) {
+    const amount = Math.min(missing, entry.cost);
+    changeLog(account, { at: entry.at, cost: -amount }, now);
+    missing -= amount;
+  }
+  return cost - missing;
+}
+
+/** The same for a sliding window or a token bucket. Without the time of its charge, the refund takes the newest usage. */
+function refundWindow(account: Account, { at, cost }: Spending, isDated: boolean, now: EpochMs): number {
+  const quota = getBaseQuota(account);
+  const count = (usage: readonly Spending[]): number => getAlgorithm(quota).count(usage, [], quota, now);
+  const [before, settled] = [count(account.usage), count(listSettledUsage(account, now))];
+
+  const amount = settled < before ? Math.min(cost, settled) : cost;
+  if (isDated) {
+    refundUsageAt(account.usage, { at, cost: amount }, quota, now);
+  } else {
+    refundUsage(account.usage, amount, quota);
+  }
+  return before - count(account.usage);
+}
+
+/** Makes the expired reservations of the charge's period smaller, and returns by how much. */
+function refundExpired(account: Account, { at, cost }: Spending, now: EpochMs): number {
+  const { policy, leases } = account;
+  const end = getPeriodEnd(policy, at);
+  let missing = cost;
+  const shrink = ([slot, prepaid, planShare]: ExpiredCharge): ExpiredSlot => {
+    const isReached = hasPeriods(account) ? getPeriodEnd(policy, slot.at) === end : end > now;
+    const amount = isReached ? Math.min(missing, prepaid + planShare) : 0;
+    if (amount > 0) {
+      releaseHold(account, slot, amount, now);
+    }
+    missing -= amount;
+    return { ...slot, cost: slot.cost - amount };
+  };
+  leases.queue.expired = listExpiredCharges(account, now).reverse().map(shrink).reverse();
+  return (
+    cost -
+    missing +
+    sumCosts(undo(account, (one) => one.ticket === ABANDONED && contains(one, at), missing, now))
+  );
+}
+
+/** @param at the time of the charge */
+export function refundCost(
+  account: Account,
+  { at, cost }: Spending,
+  { chargedAt, refundable }: Pick<Adjustment, "chargedAt" | "refundable">,
+  now: EpochMs,
+): void {
+  const { policy, forgivenUntil } = account;
+  const isCurrent = getPeriodEnd(policy, at) > now;
+  let missing = cost;
+  const undoPostings = (isWanted: Filter): void => {
+    missing -= sumCosts(
+      undo(account, (one) => !one.ticket && contains(one, at) && isWanted(one), missing, now),
+    );
+  };
+
+  undoPostings(({ state }) => state === "reset" && at < forgivenUntil);
+  const debt = isCurrent ? takeDebt(account, now) : 0;
+  addDebt(account, debt - missing, now);
+  missing = Math.max(0, missing - debt);
+  const counted = sumPostings(account, isCounted);
+  undoPostings(({ state }) => state !== "reset");
+
+  // Without periods, the log does not say which usage was overage, so it still has that.
+  const overage = counted - sumPostings(account, isCounted);
+  const fromPlan = hasPeriods(account)
+    ? refundPeriod(account, { at, cost: missing }, now)
+    : Math.max(
+        0,
+        refundWindow(account, { at, cost: missing + overage }, chargedAt !== undefined, now) - overage,
+      );
+  missing -= fromPlan;
+  undoPostings(() => true);
+  const unbilled = refundExpired(account, { at, cost: missing }, now);
+
+  // The counter cannot say how much usage there was once that has expired, or has been reset.
+  const undone = cost - missing - (isCurrent ? 0 : fromPlan);
+  const mayHaveExpired =
+    chargedAt !== undefined && (!isCurrent || ALGORITHMS[policy.algorithm].refillsEvenly);
+  addFigures(
+    account,
+    Math.min(cost - unbilled, Math.max(undone, refundable ?? (mayHaveExpired ? cost : 0))),
+    0,
+    0,
+  );
+  settleUp(account, now);
+}
+
+/**
+ * Undoes a grant that its isolate has released, because another rule has rejected the request. Returns the part that purchases had paid.
+ * @param prepaid what they have paid for the grant. After a restart that is unknown, and the plan's usage has to suffice.
+ */
+export function releaseGrant(
+  account: Account,
+  { at, cost }: Spending,
+  prepaid: number,
+  now: EpochMs,
+): number {
+  const period = hasPurchases(account) ? findPeriod(account, at) : undefined;
+  const beyondPlan = period ? cost - countPlanUsage(account, period) : 0;
+  const isPayer: Filter = (one) =>
+    isPurchase(one) && one.ticket === undefined && one.state !== "reset" && contains(one, at);
+  const returned = sumCosts(undo(account, isPayer, Math.min(cost, Math.max(prepaid, beyondPlan)), now));
+
+  cancelUsage(account.usage, { at, cost: cost - returned }, getBaseQuota(account));
+  notePlanUsage(account, { at, cost: returned - cost });
+  return returned;
+}

@@ -1,0 +1,253 @@
+/** One customer's account as a list of units, and the figures that follow from it. Rule numbers are those of "Who pays". */
+import { getWindow, LENGTHS_MS, type Span } from "./periods.ts";
+import { DAY, RULE, type Shape, type Window } from "./program.ts";
+
+export type Payer = "plan" | "top-up" | "credits" | "negative" | "overage" | "debt";
+
+/** One unit of a cost. */
+export interface Unit {
+  payer: Payer;
+  /** The time that decides in which windows it counts. */
+  at: number;
+  /** The period and the plan's quota under which it was paid. */
+  period: Span;
+  limit: number;
+  /** When the purchase that has paid it expires. */
+  expiresAt?: number;
+  /** Its reservation, until that is settled. */
+  job?: number | undefined;
+  isHeld?: boolean;
+  /** True once a reset, an edit or a change of window has taken it out of the counter. */
+  isCleared?: boolean;
+  /** The time of the latest reset after it. */
+  resetAt?: number;
+  /** True for overage that no quota pays any more. */
+  isFinal?: boolean;
+  /** True for a unit that is on no invoice: that of a set count, or the copy of one that an edit has carried over. */
+  isSet?: boolean;
+  /** True if it counts only under "forever" (rule 9). */
+  isKept?: boolean;
+}
+
+export interface Job {
+  readonly id: number;
+  readonly key: string | undefined;
+  readonly at: number;
+  readonly until: number;
+  state: "open" | "expired" | "cancelled" | "settled";
+  hasNewWindow?: boolean;
+  /** True if an edit may have left it with the old counter. */
+  mayHaveStayed?: boolean;
+}
+
+export interface Plan {
+  readonly limit: number;
+  /** Its own window, if it has one. */
+  readonly window: Window | undefined;
+  readonly isFromCode?: boolean;
+}
+
+export const DEFAULT_PLAN: Plan = { limit: RULE.limit, window: undefined };
+
+/** A rule's shape, with the customer's anchor or the end of any window that is aligned by the key. */
+export interface Rule extends Shape {
+  readonly origin: number | undefined;
+}
+
+export interface Level {
+  readonly kind: "warn_at" | "warn_remaining";
+  readonly level: number;
+}
+
+/** Says that a level has been sent under this limit and window. */
+export interface WarningRecord extends Level {
+  readonly limit: number;
+  readonly window: Window;
+  end: number;
+}
+
+/** The counter that an edit has left behind. */
+export interface LeftCounter {
+  readonly kind: string;
+  /** When each of its units stops counting. */
+  readonly ends: number[];
+  readonly records: WarningRecord[];
+}
+
+/** Plain data, so that it can be copied. */
+export interface Account {
+  now: number;
+  /** The rule at the customer's last call, and the one that is deployed. */
+  rule: Rule;
+  deployed: Rule;
+  window: Window;
+  period: Span;
+  previous: Span;
+  plan: Plan;
+  /** The time of the latest request, if that has stated `plan`. */
+  requestedAt: number | undefined;
+  override: { readonly limit: number; readonly windowMs: number; readonly until: number } | undefined;
+  bannedUntil: number;
+
+  /** In the order of payment. A refund removes its units. */
+  units: Unit[];
+  /** The expiry time of each unspent unit, earliest first. */
+  topUps: number[];
+  credits: number[];
+  /** Credits that were taken back, and that no unit stands for. */
+  owed: number;
+  /** By the id of each step that has returned the receipt. */
+  jobs: Record<number, Job>;
+  /** Until when each idempotency key is certainly remembered. */
+  keys: Record<string, number>;
+
+  /** The usage from before an edit has shifted the period, and when it stops counting. */
+  moved: { amount: number; readonly until: number }[];
+  left: LeftCounter[];
+  /** Each allowed cost, and each refund as a negative cost at the time of its charge. */
+  usage: { readonly at: number; readonly cost: number }[];
+
+  records: WarningRecord[];
+  /** The warnings since the last step began. */
+  sent: (Level & { readonly used: number; readonly limit: number; readonly remaining: number })[];
+  /** The last set count, until its period ends. */
+  setCount: { readonly amount: number; readonly at: number } | undefined;
+  lastCost: number;
+  lastPurchase: number;
+  /** The units that credits had paid by the last purchase of credits. */
+  spentBefore: number;
+  /** What has remained since the last purchase, until that falls. */
+  awaitsFall: number | undefined;
+}
+
+/** Is called where the manual allows two outcomes. The step is then tried with both answers. */
+export type Choose = () => boolean;
+
+export const repeat = <Value>(count: number, value: Value): Value[] => Array<Value>(count).fill(value);
+export const contains = ({ start, end }: Span, at: number): boolean => start <= at && at < end;
+export const isSliding = ({ algorithm }: Shape): boolean => algorithm === "sliding-window";
+export const isCredit = ({ payer }: Unit): boolean => payer === "credits" || payer === "negative";
+export const isPurchased = (unit: Unit): boolean => isCredit(unit) || unit.payer === "top-up";
+
+/** Rules of one kind count alike. */
+export const getKind = ({ algorithm, window }: Shape): string => `${algorithm} ${window}`;
+
+/** A sliding window has one period without an end. */
+export const findPeriod = (rule: Rule, window: Window, at: number): Span =>
+  isSliding(rule) ? { start: 0, end: Infinity } : getWindow({ ...rule, window }, rule.origin, at);
+
+export function createAccount(rule: Rule, now: number): Account {
+  const period = findPeriod(rule, rule.window, now);
+  return {
+    ...{ now, rule, deployed: rule, window: rule.window, period, previous: { start: 0, end: 0 } },
+    ...{ plan: DEFAULT_PLAN, requestedAt: undefined },
+    ...{ override: undefined, bannedUntil: 0 },
+    ...{ units: [], topUps: [], credits: [], owed: 0, jobs: {}, keys: {}, moved: [], left: [], usage: [] },
+    ...{
+      records: [],
+      sent: [],
+      setCount: undefined,
+      lastCost: 0,
+      lastPurchase: 0,
+      spentBefore: 0,
+      awaitsFall: undefined,
+    },
+  };
+}
+
+/** Returns the plan's quota. An override keeps its rate under another window, and one of 0 only rejects requests. */
+export function getLimit({ override, plan, rule }: Account): number {
+  return override?.limit
+    ? Math.ceil((override.limit * LENGTHS_MS[rule.window]) / override.windowMs)
+    : plan.limit;
+}
+
+export const isSuspended = ({ bannedUntil, now, override }: Account): boolean =>
+  bannedUntil > now || override?.limit === 0;
+
+export const listJobs = ({ jobs }: Account, state: Job["state"]): Job[] =>
+  [...new Set(Object.values(jobs))].filter((job) => job.state === state);
+
+export const listUnits = ({ units }: Account, payer: Payer): Unit[] =>
+  units.filter((unit) => unit.payer === payer);
+
+export const getBalance = (account: Account): number =>
+  account.credits.length - account.owed - listUnits(account, "negative").length;
+
+/** Returns true if a time is in the current period, or still in a sliding window. */
+export const isCurrent = ({ rule, window, period, now }: Account, at: number): boolean =>
+  isSliding(rule) ? now < at + LENGTHS_MS[window] : contains(period, at);
+
+/** Rule 7: a refund reaches back 90 days. */
+export const isRefundable = ({ now }: Account, { period }: Unit): boolean => now < period.end + 90 * DAY;
+
+/** Rule 8 */
+export const canReturn = ({ now }: Account, { payer, expiresAt = 0 }: Unit): boolean =>
+  payer === "negative" || expiresAt > now;
+
+/** Rule 2 */
+export function hasCredits(account: Account): boolean {
+  const isRecent = (unit: Unit) => isCredit(unit) && isRefundable(account, unit);
+  return !isSliding(account.rule) && (getBalance(account) !== 0 || account.units.some(isRecent));
+}
+
+/** Rule 4: the reservations of such a customer count in the period of their grant. */
+export function hasPurchases(account: Account): boolean {
+  const hasSpentTopUp = listUnits(account, "top-up").some((unit) => isRefundable(account, unit));
+  return hasCredits(account) || (!isSliding(account.rule) && (account.topUps.length > 0 || hasSpentTopUp));
+}
+
+/** Rule 10: returns the units in a period's counter, without those that open reservations hold. */
+export function listCounted(
+  { units, rule, window, now, period: current }: Account,
+  period = current,
+): Unit[] {
+  const isInPeriod = ({ at, payer }: Unit): boolean =>
+    isSliding(rule)
+      ? now < at + LENGTHS_MS[window]
+      : contains(period, at) || (payer === "debt" && period === current);
+  return units.filter(
+    (unit) => !unit.isHeld && !unit.isCleared && (window === "forever" || !unit.isKept) && isInPeriod(unit),
+  );
+}
+
+/** Returns what the plan's quota has paid in a period, including what open reservations hold of it. */
+export function getPlanUsage(account: Account, period = account.period): number {
+  const isDatedToGrant = hasPurchases(account);
+  const held = account.units.filter(
+    ({ isHeld, at }) => isHeld && (isDatedToGrant ? contains(period, at) : period === account.period),
+  );
+  // Under a sliding window, a charge takes quota for one window even if it did not fit.
+  const takesQuota = ({ payer }: Unit) =>
+    payer === "plan" || (payer === "overage" && isSliding(account.rule));
+  return [...listCounted(account, period), ...held].filter(takesQuota).length;
+}
+
+export const getFreeQuota = (account: Account): number =>
+  Math.max(0, getLimit(account) - getPlanUsage(account));
+
+/** Rule 1: under a limit of 0, top-ups pay nothing. Under a sliding window, all purchases wait. */
+export function getUsablePurchases(account: Account): { topUps: number; credits: number } {
+  const { rule, topUps, credits } = account;
+  return isSliding(rule)
+    ? { topUps: 0, credits: 0 }
+    : { topUps: getLimit(account) > 0 ? topUps.length : 0, credits: credits.length };
+}
+
+export function getRemaining(account: Account): number {
+  const { topUps, credits } = getUsablePurchases(account);
+  return isSuspended(account) ? 0 : getFreeQuota(account) + topUps + credits;
+}
+
+export const getUsed = (account: Account): number =>
+  listCounted(account).length + account.units.filter(({ isHeld }) => isHeld).length;
+
+/** An invoice has no unsettled reservation and no set count. */
+export function getInvoice({ units, usage }: Account): Record<string, number> {
+  const billed = units.filter(({ job, isSet }) => job === undefined && !isSet);
+  const allowed = usage.reduce((sum, { cost }) => sum + Math.max(0, cost), 0);
+  const refunded = usage.reduce((sum, { cost }) => sum + Math.max(0, -cost), 0);
+  const prepaid = billed.filter(isPurchased).length;
+  const overage = billed.filter(({ payer }) => payer === "overage").length;
+  return { allowed, refunded, prepaid, overage, billable: allowed - refunded - prepaid };
+}

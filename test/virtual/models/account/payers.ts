@@ -1,0 +1,179 @@
+/** Who pays for a unit: rules 1, 2, 3, 5 and 8. */
+import {
+  type Account,
+  canReturn,
+  contains,
+  getFreeQuota,
+  getLimit,
+  getPlanUsage,
+  getUsablePurchases,
+  hasCredits,
+  isCredit,
+  isPurchased,
+  isSliding,
+  listCounted,
+  listUnits,
+  repeat,
+  type Unit,
+} from "./account.ts";
+import { LENGTHS_MS } from "./periods.ts";
+
+const byTime = (a: number, b: number): number => (a === b ? 0 : a - b);
+
+export function createUnit(account: Account, fields: Partial<Unit>): Unit {
+  const { now, rule, window } = account;
+  const period = isSliding(rule) ? { start: now, end: now + LENGTHS_MS[window] } : account.period;
+  return { payer: "plan", at: now, period, limit: getLimit(account), ...fields };
+}
+
+export function addUnits(account: Account, count: number, fields: Partial<Unit> = {}): void {
+  const unit = createUnit(account, fields);
+  account.units.push(...Array.from({ length: count }, () => ({ ...unit })));
+}
+
+export function removeUnits(account: Account, units: readonly Unit[]): void {
+  const removed = new Set(units);
+  account.units = account.units.filter((unit) => !removed.has(unit));
+}
+
+/** Rule 1. Returns the part of the cost that nothing covers. */
+export function pay(account: Account, cost: number, fields: Partial<Unit> = {}): number {
+  const usable = getUsablePurchases(account);
+  const own = Math.min(cost, getFreeQuota(account));
+  const topUps = account.topUps.splice(0, Math.min(cost - own, usable.topUps));
+  const credits = account.credits.splice(0, Math.min(cost - own - topUps.length, usable.credits));
+
+  addUnits(account, own, fields);
+  account.units.push(
+    ...topUps.map((expiresAt) => createUnit(account, { ...fields, payer: "top-up", expiresAt })),
+    ...credits.map((expiresAt) => createUnit(account, { ...fields, payer: "credits", expiresAt })),
+  );
+  return cost - own - topUps.length - credits.length;
+}
+
+/** Rule 2: counts a cost that cannot be rejected. */
+export function payOrOwe(account: Account, cost: number, rest: "overage" | "debt", isNew = true): void {
+  const limit = getLimit(account);
+  const goesNegative = limit === 0 && hasCredits(account);
+  const unpaid = pay(account, cost);
+
+  if (goesNegative) {
+    addUnits(account, unpaid, { payer: "negative" });
+  } else if (rest === "debt" && isNew) {
+    const room = Math.max(0, 100 * limit - listUnits(account, "debt").length);
+    addUnits(account, Math.min(unpaid, room), { payer: rest });
+  } else {
+    addUnits(account, unpaid, { payer: rest });
+  }
+}
+
+/** Rule 3: credits first pay a negative balance, and become the payer of its oldest units. */
+export function addCredits(account: Account, expiries: readonly number[]): void {
+  const credits = [...account.credits, ...expiries].filter((until) => until > account.now).sort(byTime);
+  for (const unit of listUnits(account, "negative").slice(0, credits.length)) {
+    Object.assign(unit, { payer: "credits", expiresAt: credits.shift() });
+  }
+  account.owed -= credits.splice(0, account.owed).length;
+  account.credits = credits;
+}
+
+/** Takes back credits without an expiry time. If those are spent or held, other credits pay for their latest units. */
+export function takeBack(account: Account, amount: number): void {
+  const unspent = Math.min(amount, account.credits.filter((until) => until === Infinity).length);
+  account.credits.length -= unspent;
+
+  const spent = listUnits(account, "credits").filter(({ expiresAt }) => expiresAt === Infinity);
+  const replaced = spent.reverse().slice(0, amount - unspent);
+  for (const unit of replaced) {
+    unit.payer = "negative";
+  }
+  account.owed += amount - unspent - replaced.length;
+  addCredits(account, []);
+}
+
+/** Rule 8: removes units, and returns each purchase with its own expiry time, or not at all. */
+export function undo(account: Account, units: readonly Unit[]): void {
+  const listExpiries = (payer: Unit["payer"]): number[] =>
+    units.flatMap((unit) =>
+      unit.payer === payer && canReturn(account, unit) ? [unit.expiresAt as number] : [],
+    );
+
+  removeUnits(account, units);
+  account.topUps = [...account.topUps, ...listExpiries("top-up")].sort(byTime);
+  addCredits(account, listExpiries("credits"));
+}
+
+/** Rule 8: under another window, a top-up becomes credits, and so do its spent and held units. */
+export function convertTopUps(account: Account): void {
+  for (const unit of listUnits(account, "top-up").filter((one) => canReturn(account, one))) {
+    unit.payer = "credits";
+    account.spentBefore += Number(!unit.isHeld);
+  }
+  addCredits(account, account.topUps.splice(0));
+}
+
+/** Rule 7: sorts units as a refund takes them. */
+export function sortForRefund(units: readonly Unit[]): Unit[] {
+  const getRank = (unit: Unit): number =>
+    ["debt", "overage", "credits", "top-up", "plan"].indexOf(isCredit(unit) ? "credits" : unit.payer);
+  return units.toReversed().sort((a, b) => getRank(a) - getRank(b));
+}
+
+/** Rule 3 */
+function payUnpaid(account: Account): void {
+  const { now, period, rule } = account;
+  const overage = listUnits(account, "overage").filter(
+    (unit) => !unit.isFinal && !isSliding(rule) && now < unit.period.end && contains(period, unit.at),
+  );
+  for (const unit of overage.slice(0, getFreeQuota(account))) {
+    Object.assign(unit, { payer: "plan", isCleared: false });
+  }
+
+  const debt = listUnits(account, "debt");
+  if (debt.length > 0) {
+    removeUnits(account, debt);
+    payOrOwe(account, debt.length, "debt", false);
+  }
+}
+
+/** Rule 5: the plan's quota replaces purchases, lowest limit first. */
+function returnPurchases(account: Account, judged: ReadonlyMap<Unit, number>): void {
+  const getJudgedLimit = (unit: Unit): number => judged.get(unit) ?? unit.limit;
+
+  for (const period of [account.previous, account.period]) {
+    const settled = new Set(listCounted(account, period).filter(({ job }) => job === undefined));
+    const purchased = account.units.filter(
+      (unit) =>
+        isPurchased(unit) &&
+        canReturn(account, unit) &&
+        (settled.has(unit) || (judged.has(unit) && contains(period, unit.at))),
+    );
+
+    const usage = getPlanUsage(account, period);
+    const replaced: Unit[] = [];
+    for (const unit of sortForRefund(purchased).sort((a, b) =>
+      byTime(getJudgedLimit(a), getJudgedLimit(b)),
+    )) {
+      if (usage + replaced.length < getJudgedLimit(unit)) {
+        replaced.push(unit);
+      }
+    }
+    undo(account, replaced);
+    account.units.push(...replaced.map((unit): Unit => ({ ...unit, payer: "plan", isCleared: false })));
+  }
+}
+
+/**
+ * Applies rules 3 and 5, which hold at every moment.
+ * @param judged the purchased units of a reservation that is being settled, with the limit by which each is judged
+ */
+export function rebalance(account: Account, judged: ReadonlyMap<Unit, number> = new Map()): void {
+  payUnpaid(account);
+  if (!isSliding(account.rule)) {
+    returnPurchases(account, judged);
+    payUnpaid(account);
+  }
+}
+
+export const buyCredits = (account: Account, amount: number, expiresAt = Infinity): void =>
+  amount > 0 ? addCredits(account, repeat(amount, expiresAt)) : takeBack(account, -amount);
