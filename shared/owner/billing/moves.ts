@@ -11,6 +11,7 @@ import {
   hasPeriods,
   isCounted,
   isHeld,
+  isPurchase,
   listPostings,
 } from "./ledger.ts";
 import { movePeriod } from "./periods.ts";
@@ -60,6 +61,7 @@ export function mergeLedgers(
   const isShifted = hasPeriods(account) && arriving.ledger?.end !== period.end;
   changePostings(account, isCounted, isTaken ? (addsOwnUsage ? redated : closed) : {});
   changePostings(arriving, isCounted, isTaken ? (isShifted ? redated : {}) : closed);
+  changePostings(arriving, (one) => isShifted && isPurchase(one) && one.state === "left", closed);
   const previous = (isTaken ? arriving : account).ledger?.previous;
   for (const one of isAlike ? [account, arriving] : [account]) {
     if (one.ledger !== undefined && hasPeriods(account)) {

@@ -1,7 +1,7 @@
 /** Decides who pays for a cost (rules 1 and 2), and when the plan takes over from another payer (rules 3 and 5). */
 import { DEBT_FACTOR_MAX } from "../../rules/costs/response-cost.ts";
 import type { Spending } from "../../spending.ts";
-import type { EpochMs } from "../../time.ts";
+import { type EpochMs, epochMs, NEVER } from "../../time.ts";
 import type { Account } from "../account.ts";
 import { getOwnLimit, getPeriodEnd } from "../quota/period-quota.ts";
 import { listWithdrawn, sumLots } from "./balance.ts";
@@ -59,6 +59,8 @@ export interface PaymentTerms {
   readonly limit?: number | undefined;
   /** The reservation that holds the cost, which then stays out of the log. */
   readonly ticket?: string | undefined;
+  /** NEVER for a debt, which the refund of any earlier charge undoes (rule 7). */
+  readonly start?: EpochMs;
 }
 
 /** Pays a cost. Returns the part that is left for a debt, or `undefined` if the cost's period can no longer be charged. */
@@ -66,7 +68,7 @@ export function pay(
   account: Account,
   { at, cost }: Spending,
   now: EpochMs,
-  { rest, ticket, limit = getOwnLimit(account) }: PaymentTerms,
+  { rest, ticket, start, limit = getOwnLimit(account) }: PaymentTerms,
 ): number | undefined {
   const ledger = updateLedger(account, {}, now);
   const period = findPeriod(account, at);
@@ -75,7 +77,7 @@ export function pay(
   }
 
   const state = ticket ? "held" : period === ledger ? "counted" : "left";
-  const units = { at, start: period.start, end: period.end, state, limit, ticket } as const;
+  const units = { at, start: start ?? period.start, end: period.end, state, limit, ticket } as const;
   const fromPlan = Math.max(0, Math.min(cost, getFreeQuota(account, period, limit)));
   const prepaid = spendPurchases(account, period, { ...units, amount: cost - fromPlan });
   const unpaid = cost - fromPlan - prepaid;
@@ -98,14 +100,15 @@ export function payCost(account: Account, spending: Spending, now: EpochMs, term
   return debt !== undefined;
 }
 
-/** A sliding window or a token bucket has no periods. Its overage is one posting, until there is none for a whole window. */
+/** A sliding window or a token bucket has no periods. Its overage is one posting, from a window before the first to a window after the last. */
 export function addRollingOverage(account: Account, amount: number, now: EpochMs): void {
   if (amount <= 0) {
     return;
   }
 
   const isRunning: Filter = (one) => isCounted(one) && one.end > now;
-  const { start = now } = updateLedger(account, {}, now).postings.find(isRunning) ?? {};
+  const { start = epochMs(now - account.policy.grid.lengthMs) } =
+    updateLedger(account, {}, now).postings.find(isRunning) ?? {};
   const end = getPeriodEnd(account.policy, now);
   changePostings(account, isRunning, { end });
   post(account, { source: "overage", amount, at: now, start, end, state: "counted", limit: 0 });
@@ -167,6 +170,6 @@ export function settleUp(account: Account, now: EpochMs, takenDebt = 0): void {
 
   if (takenDebt > 0 || (hasDebt && canPay(account, ledger))) {
     const spending = { at: now, cost: takenDebt + takeDebt(account, now) };
-    addDebt(account, pay(account, spending, now, { rest: "debt" }) ?? spending.cost, now);
+    addDebt(account, pay(account, spending, now, { rest: "debt", start: NEVER }) ?? spending.cost, now);
   }
 }

@@ -9,6 +9,7 @@ import {
   changePostings,
   changeUnits,
   depositCredits,
+  type Filter,
   getPeriod,
   hasPeriods,
   isCounted,
@@ -16,8 +17,10 @@ import {
   isPurchase,
   listPostings,
   post,
+  sumPostings,
   updateLedger,
 } from "./ledger.ts";
+import { settleUp } from "./payments.ts";
 import { getCreditsExpiry, openCredits } from "./purchases.ts";
 import { countPlanUsage, getFreeTopUp, spendsTopUpOf } from "./quota.ts";
 import { type Ledger, type Period, SET_COUNT } from "./state.ts";
@@ -32,7 +35,7 @@ function leaveCounter(account: Account, isLogShared: boolean, now: EpochMs): voi
 
 /** The counter and the top-up go on in a period with other bounds, as after a new anchor or a move. */
 export function movePeriod(account: Account, ledger: Ledger, period: Period, now: EpochMs): void {
-  changePostings(account, (one) => isCounted(one) || spendsTopUpOf(ledger)(one), period);
+  changePostings(account, (one) => isCounted(one) || spendsTopUpOf(ledger)(one), { end: period.end });
   updateLedger(account, period, now);
 }
 
@@ -108,11 +111,17 @@ export function takeTopUp(account: Account, count: number, at: EpochMs): void {
   }
 }
 
-/** Call this before `amount` of the oldest usage stops counting. That is the plan's usage first. */
-export function expireUnits(account: Account, amount: number): void {
+/** Takes `amount` of the oldest usage out of the counter, the plan's first. The quota that this frees pays only for a debt. */
+export function expireUnits(account: Account, amount: number, now: EpochMs): void {
   const planUsage = account.ledger ? countPlanUsage(account, account.ledger) : amount;
   changeUnits(account, isCounted, amount - planUsage, { state: "closed" });
+  changeLog(account, { at: now, cost: -amount }, now);
+
+  const isOverage: Filter = (one) => isCounted(one) && !isPurchase(one);
+  changeLog(account, { at: now, cost: -sumPostings(account, isOverage) }, now);
+  changePostings(account, isOverage, { state: "closed" });
   changePostings(account, isCounted, { limit: 0 });
+  settleUp(account, now);
 }
 
 /** Gives the current period what is left of the previous one's top-up, up to `max`. */

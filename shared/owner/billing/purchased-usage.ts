@@ -14,10 +14,9 @@ import type { LeaseRecord } from "../leases/leases.ts";
 import { getAlgorithm } from "../quota/algorithms.ts";
 import { getOwnLimit } from "../quota/period-quota.ts";
 
-/** True if a purchase pays for usage or for a lease, and the account has usage records. */
+/** True if a purchase pays for usage or for a lease. */
 export const spendsPurchase = (account: Account, now: EpochMs): boolean =>
   Boolean(account.credits ?? account.ledger?.topUp) &&
-  account.pluginData !== undefined &&
   getAlgorithm(account.policy).count(
     account.usage,
     account.leases.getPotentialUsage(now),

@@ -2,6 +2,7 @@
 import type { Lots } from "../../protocol/credits.ts";
 import type { EpochMs } from "../../time.ts";
 import type { Account } from "../account.ts";
+import { LeaseTable } from "../leases/leases.ts";
 import type { ClientQuota } from "../quota/algorithms.ts";
 import { getOwnLimit, isSuspended, readLimit } from "../quota/period-quota.ts";
 import { type Balance, deposit, sumLots } from "./balance.ts";
@@ -62,11 +63,22 @@ export const listHeldCredits = (account: Account): Lots =>
 export const addHeldCredits = (account: Account, balance: Balance, now: EpochMs): Balance =>
   deposit(balance, listHeldCredits(account), now);
 
-/**
- * Raises the plan's limit by the purchases, and by all that counts against it although the plan has not paid for it.
- * @param cancelsHolds returns the limit as it would be if all reservations were cancelled
- */
-export function addPurchases(account: Account, quota: ClientQuota, cancelsHolds = false): ClientQuota {
+/** Returns a view of the account in which all reservations are cancelled. */
+export function omitReservations(account: Account, now: EpochMs): Account {
+  const { ledger, credits, leases } = account;
+  if (ledger === undefined || leases.queue.all.length === 0) {
+    return account;
+  }
+  return {
+    ...account,
+    leases: new LeaseTable(),
+    ledger: { ...ledger, postings: ledger.postings.filter((one) => !isHeld(one)) },
+    credits: credits && { ...credits, ...addHeldCredits(account, credits, now) },
+  };
+}
+
+/** Raises the plan's limit by the purchases, and by all that counts against it although the plan has not paid for it. */
+export function addPurchases(account: Account, quota: ClientQuota): ClientQuota {
   const { ledger, credits, leases } = account;
   if (ledger === undefined || !hasPurchases(account) || isSuspended(account)) {
     return quota;
@@ -81,7 +93,7 @@ export function addPurchases(account: Account, quota: ClientQuota, cancelsHolds 
     return quota;
   }
 
-  const free = cancelsHolds ? limit - countPlanUsage(account, ledger) : getFreeQuota(account, ledger, limit);
+  const free = getFreeQuota(account, ledger, limit);
   const overage = sumPostings(account, (one) => isCounted(one) && !isPurchase(one));
   const reserved = leases.queue.all.reduce(
     (sum, { isNotified, cost, heldAt, countsFromGrant }) =>
@@ -90,7 +102,7 @@ export function addPurchases(account: Account, quota: ClientQuota, cancelsHolds 
   );
   // Usage above the limit takes nothing from a purchase (rule 1), so it is added too while there is one.
   const unused = left + held > 0 ? Math.max(0, free - overage) + left : free - overage;
-  const total = sumLog(account, ledger) + (cancelsHolds ? held : reserved) + unused;
+  const total = sumLog(account, ledger) + reserved + unused;
   if (total === limit) {
     return quota;
   }

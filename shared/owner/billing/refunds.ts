@@ -2,7 +2,7 @@
 import { ALGORITHMS } from "../../algorithms/table.ts";
 import type { Adjustment } from "../../protocol/commands.ts";
 import { type Spending, sumCosts } from "../../spending.ts";
-import type { EpochMs } from "../../time.ts";
+import { type EpochMs, earlier } from "../../time.ts";
 import type { Account } from "../account.ts";
 import { findChargeEntry } from "../queue/expired-slots.ts";
 import type { ExpiredSlot } from "../queue/slot-queue.ts";
@@ -30,7 +30,7 @@ import {
 } from "./ledger.ts";
 import { notePlanUsage, settleUp } from "./payments.ts";
 import { countPlanUsage, findPeriod, hasPurchases } from "./quota.ts";
-import { releaseHold } from "./reservations.ts";
+import { dropLostTickets, releaseHold } from "./reservations.ts";
 import { ABANDONED } from "./state.ts";
 
 /** An expired reservation, what purchases have paid for it, and the part of the plan's share that still counts. */
@@ -45,17 +45,13 @@ function listExpiredCharges(account: Account, now: EpochMs): ExpiredCharge[] {
   });
 }
 
-/** Returns the log without the postings, and without the expired reservations. */
-function listSettledUsage(account: Account, now: EpochMs): readonly Spending[] {
-  const view = { ...account };
-  for (const { at, amount } of hasPeriods(account) ? listPostings(account).filter(isCounted) : []) {
-    changeLog(view, { at, cost: -amount }, now);
-  }
-  for (const [{ at }, , planShare] of listExpiredCharges(account, now)) {
-    changeLog(view, { at, cost: -planShare }, now);
-  }
-  return view.usage;
-}
+/** Returns the part of the log that the plan has not paid for, or not for good: the postings, and the expired reservations. */
+const listUnsettled = (account: Account, now: EpochMs): Spending[] => [
+  ...listPostings(account).flatMap((one) =>
+    isCounted(one) && hasPeriods(account) ? { at: one.at, cost: one.amount } : [],
+  ),
+  ...listExpiredCharges(account, now).map(([{ at }, , cost]) => ({ at, cost })),
+];
 
 /** Undoes the plan's usage of one period, starting with what counts in the same windows as the charge. Returns how much that is. */
 function refundPeriod(account: Account, { at, cost }: Spending, now: EpochMs): number {
@@ -63,7 +59,7 @@ function refundPeriod(account: Account, { at, cost }: Spending, now: EpochMs): n
   const getRank = (time: EpochMs): number => sumRemainingMs(policy, time, now);
   const end = getPeriodEnd(policy, at);
   // Usage of an earlier period may still count in a longer window.
-  const entries = listSettledUsage(account, now).filter((one) =>
+  const entries = account.usage.filter((one) =>
     end > now ? getPeriodEnd(policy, one.at) === end : getRank(at) > 0 && getRank(one.at) === getRank(at),
   );
   const older = entries.filter((entry) => getRank(entry.at) <= getRank(at));
@@ -80,21 +76,21 @@ function refundPeriod(account: Account, { at, cost }: Spending, now: EpochMs): n
 /** The same for a sliding window or a token bucket. Without the time of its charge, the refund takes the newest usage. */
 function refundWindow(account: Account, { at, cost }: Spending, isDated: boolean, now: EpochMs): number {
   const quota = getBaseQuota(account);
-  const count = (usage: readonly Spending[]): number => getAlgorithm(quota).count(usage, [], quota, now);
-  const [before, settled] = [count(account.usage), count(listSettledUsage(account, now))];
+  const count = (): number => getAlgorithm(quota).count(account.usage, [], quota, now);
+  const before = count();
 
-  const amount = settled < before ? Math.min(cost, settled) : cost;
   if (isDated) {
-    refundUsageAt(account.usage, { at, cost: amount }, quota, now);
+    refundUsageAt(account.usage, { at, cost }, quota, now);
   } else {
-    refundUsage(account.usage, amount, quota);
+    refundUsage(account.usage, cost, quota);
   }
-  return before - count(account.usage);
+  return before - count();
 }
 
 /** Makes the expired reservations of the charge's period smaller, and returns by how much. */
 function refundExpired(account: Account, { at, cost }: Spending, now: EpochMs): number {
   const { policy, leases } = account;
+  dropLostTickets(account, now);
   const end = getPeriodEnd(policy, at);
   let missing = cost;
   const shrink = ([slot, prepaid, planShare]: ExpiredCharge): ExpiredSlot => {
@@ -114,7 +110,7 @@ function refundExpired(account: Account, { at, cost }: Spending, now: EpochMs): 
   );
 }
 
-/** @param at the time of the charge */
+/** @param at the time under which the log has the charge. That is later than `chargedAt` if a move has carried it over. */
 export function refundCost(
   account: Account,
   { at, cost }: Spending,
@@ -122,16 +118,15 @@ export function refundCost(
   now: EpochMs,
 ): void {
   const { policy, forgivenUntil } = account;
-  const isCurrent = getPeriodEnd(policy, at) > now;
+  const stated = earlier(chargedAt ?? at, at);
+  const isInPeriod: Filter = (one) => !one.ticket && (contains(one, at) || contains(one, stated));
   let missing = cost;
   const undoPostings = (isWanted: Filter): void => {
-    missing -= sumCosts(
-      undo(account, (one) => !one.ticket && contains(one, at) && isWanted(one), missing, now),
-    );
+    missing -= sumCosts(undo(account, (one) => isInPeriod(one) && isWanted(one), missing, now));
   };
 
-  undoPostings(({ state }) => state === "reset" && at < forgivenUntil);
-  const debt = isCurrent ? takeDebt(account, now) : 0;
+  undoPostings(({ state }) => state === "reset" && stated < forgivenUntil);
+  const debt = takeDebt(account, now);
   addDebt(account, debt - missing, now);
   missing = Math.max(0, missing - debt);
   const counted = sumPostings(account, isCounted);
@@ -139,20 +134,29 @@ export function refundCost(
 
   // Without periods, the log does not say which usage was overage, so it still has that.
   const overage = counted - sumPostings(account, isCounted);
+  const unsettled = listUnsettled(account, now);
+  for (const { at, cost } of unsettled) {
+    changeLog(account, { at, cost: -cost }, now);
+  }
   const fromPlan = hasPeriods(account)
     ? refundPeriod(account, { at, cost: missing }, now)
     : Math.max(
         0,
         refundWindow(account, { at, cost: missing + overage }, chargedAt !== undefined, now) - overage,
       );
+  for (const spending of unsettled) {
+    changeLog(account, spending, now);
+  }
   missing -= fromPlan;
   undoPostings(() => true);
   const unbilled = refundExpired(account, { at, cost: missing }, now);
 
   // The counter cannot say how much usage there was once that has expired, or has been reset.
+  const isCurrent = getPeriodEnd(policy, at) > now;
   const undone = cost - missing - (isCurrent ? 0 : fromPlan);
   const mayHaveExpired =
-    chargedAt !== undefined && (!isCurrent || ALGORITHMS[policy.algorithm].refillsEvenly);
+    chargedAt !== undefined &&
+    (!isCurrent || stated < forgivenUntil || ALGORITHMS[policy.algorithm].refillsEvenly);
   addFigures(
     account,
     Math.min(cost - unbilled, Math.max(undone, refundable ?? (mayHaveExpired ? cost : 0))),

@@ -23,7 +23,7 @@ import {
   setPostings,
   undo,
 } from "./ledger.ts";
-import { addPlanUsage, notePlanUsage, pay } from "./payments.ts";
+import { addPlanUsage, notePlanUsage, pay, settleUp } from "./payments.ts";
 import { countPlanUsage, findPeriod, hasPurchases } from "./quota.ts";
 import { ABANDONED, type Posting } from "./state.ts";
 
@@ -112,6 +112,7 @@ export function settleHold(account: Account, slot: ExpiredSlot, cost: number, no
   }));
   setPostings(account, [...listPostings(account).filter((one) => !isOwn(one)), ...settled]);
   addFigures(account, 0, sumLots(own), 0);
+  settleUp(account, now);
 }
 
 /** Returns the purchases of the reservations that the queue has lost, and notes which expired ones can no longer be settled. */

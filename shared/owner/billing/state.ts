@@ -74,6 +74,8 @@ export interface Credits extends Balance {
   readonly spent?: number | undefined;
   /** The highest level of `warn_at` that was announced for them, under a limit of 0. */
   readonly warned?: number | undefined;
+  /** The lower levels that are still to be sent, because a rejection has reached that one. */
+  readonly skipped?: readonly number[] | undefined;
 }
 
 /** Changes of an invoice's figures. `prepaid` is NaN if it is unknown. */

@@ -48,6 +48,7 @@ export const creditRecordSchema = v.object({
   imported: v.optional(v.array(count)),
   spent: v.optional(count),
   warned: v.optional(v.number()),
+  skipped: v.optional(v.array(v.number())),
   /** Oldest first. The last one is the current period, unless that is in `active`. */
   periods: v.pipe(v.array(periodSchema), v.minLength(1)),
   active: v.optional(periodSchema),

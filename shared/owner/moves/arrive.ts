@@ -14,7 +14,7 @@ import { hashVersion } from "../../rules/ids/rule-versions.ts";
 import { sumCosts } from "../../spending.ts";
 import { type EpochMs, later } from "../../time.ts";
 import { type Account, getParcel, type WarningRecord } from "../account.ts";
-import { convertTopUp, getDebt, mergeLedgers } from "../billing/billing.ts";
+import { convertTopUp, getDebt, hasPurchases, listHeldCredits, mergeLedgers } from "../billing/billing.ts";
 import { findChargeEntry } from "../queue/expired-slots.ts";
 import { getAlgorithm } from "../quota/algorithms.ts";
 import { noteAnchor } from "../quota/anchor.ts";
@@ -56,6 +56,7 @@ export function arrive(
     ? policy.calendar?.unit
     : (policy.windows?.[1] ?? policy.calendar?.unit);
   const keepsWindow = isAlike && unit === policy.calendar?.unit;
+  const heldCredits = listHeldCredits(arriving);
   const converted = keepsWindow ? [] : convertTopUp(arriving, now);
   if (isAlike && !policy.windows !== !account.policy.windows) {
     changeLimit(arriving, { policy: { ...policy, windows: account.policy.windows } }, now, unit);
@@ -69,7 +70,11 @@ export function arrive(
 
   mergeBanAndOverride(account, arriving, parcel, isReturn, isFinal, now);
   changeLimit(account, {}, now, isAlike ? unit : undefined);
-  const hasCredits = receiveCredits(account, arriving, now);
+  // A new anchor would drop an empty balance whose postings have not arrived yet.
+  if (!counter.isTaken && account.policy.calendar?.anchor === undefined) {
+    noteAnchor(account, arriving.policy, now);
+  }
+  const hasCredits = receiveCredits(account, arriving, heldCredits, now);
   addKeys(account, arriving.idempotency ?? [], now);
   account.autoBan = ownAutoBan;
   if (!hasLatestRequest) {
@@ -78,8 +83,6 @@ export function arrive(
 
   if (counter.isTaken) {
     takeCounter(account, arriving, isReturn, now);
-  } else if (account.policy.calendar?.anchor === undefined) {
-    noteAnchor(account, arriving.policy, now);
   }
   // If two accounts have crossed, this one still has to deliver its own parcel, and to fetch it back. Its entries are
   // no copies of that parcel's, because the same ones may just have returned.
@@ -149,7 +152,9 @@ function mergeWarnings(
 ): void {
   // Purchases at the other address may have outdated this account's records.
   account.warned = account.warned.filter(({ limit }) => !wasAway || (limit > 0 && !isTaken));
-  rearmWarnings(account, now);
+  if (hasPurchases(arriving)) {
+    rearmWarnings(account, now);
+  }
 
   const ended = (record: WarningRecord): WarningRecord =>
     isAlike || record.limit === 0 ? record : { ...record, until: now };
@@ -243,7 +248,10 @@ function takeWindow(policy: RulePolicy, arriving: RulePolicy, now: EpochMs): Rul
     return policy;
   }
 
-  const calendar = { ...arriving.calendar, unit: policy.calendar.unit, timeZone: policy.calendar.timeZone };
+  // An anchor is a local time. In another zone, the one that was replaced can be the right one again.
+  const { unit, timeZone } = policy.calendar;
+  const { next: _, replaced: __, ...inForce } = arriving.calendar;
+  const calendar = { ...(timeZone === inForce.timeZone ? arriving.calendar : inForce), unit, timeZone };
   return { ...policy, calendar, grid: getCalendarAlignment(calendar, now) };
 }
 

@@ -1,16 +1,17 @@
 /** Adds what an arriving account has bought: its credits with their reservations, and the top-ups that are new here. */
 
+import type { Lots } from "../../protocol/credits.ts";
 import { hashVersion } from "../../rules/ids/rule-versions.ts";
 import { LIMIT_MAX } from "../../rules/parsing/rule-schema.ts";
 import { type EpochMs, NEVER } from "../../time.ts";
 import type { Account, StoredRecord } from "../account.ts";
-import { listHeldCredits, openCredits, updateTransferLog, withdraw } from "../billing/billing.ts";
+import { openCredits, updateTransferLog, withdraw } from "../billing/billing.ts";
 import { getMovedId, listRecords } from "../commands/idempotency.ts";
 import { ADOPTED_SUM, ADOPTED_TOP_UP, deleteNote, listNotes, readAmount, writeNotes } from "./notes.ts";
 import { depositTransfer } from "./transfer.ts";
 
 /** Deposits the balance, and takes over the reservations. Returns false if no credits have arrived. */
-export function receiveCredits(account: Account, arriving: Account, now: EpochMs): boolean {
+export function receiveCredits(account: Account, arriving: Account, held: Lots, now: EpochMs): boolean {
   const { outgoing, received = [] } = arriving.transfers ?? {};
   const { known = [], copy, isOpen } = account.transfers ?? {};
   let hasCredits = false;
@@ -30,13 +31,13 @@ export function receiveCredits(account: Account, arriving: Account, now: EpochMs
   queue.expired = [...queue.expired, ...expired].sort((a, b) => a.at - b.at);
 
   // The transfer includes the credits that the reservations hold.
-  for (const { amount, until } of hasCredits ? listHeldCredits(arriving) : []) {
+  for (const { amount, until } of hasCredits ? held : []) {
     const credits = openCredits(account, undefined, now);
     account.credits = until > now ? { ...credits, ...withdraw(credits, amount, until) } : credits;
   }
   if (hasCredits) {
-    const { spent, warned } = arriving.credits ?? {};
-    account.credits &&= { ...account.credits, spent, warned };
+    const { spent, warned, skipped } = arriving.credits ?? {};
+    account.credits &&= { ...account.credits, spent, warned, skipped };
   }
   return hasCredits;
 }

@@ -167,20 +167,16 @@ export function* splitIntoInstallments(
   usage: readonly Spending[],
   { at, cost }: Spending,
   quota: ClientQuota,
+  limit: number,
 ): Iterable<Spending> {
-  const { count: counted, whenAtMost: fallsTo } = getAlgorithm(quota);
-  const immediate = Math.min(cost, Math.max(0, quota.limit - counted(usage, [], quota, at)));
+  const { count, whenAtMost } = getAlgorithm(quota);
+  const immediate = Math.min(cost, Math.max(0, limit - count(usage, [], quota, at)));
   if (immediate > 0) {
     yield { at, cost: immediate };
   }
-  const laterLimit = quota.limit - (quota.purchased ?? 0);
-  for (
-    let remaining = Math.min(cost - immediate, DEBT_FACTOR_MAX * laterLimit);
-    remaining > 0;
-    remaining -= laterLimit
-  ) {
-    const part = Math.min(remaining, laterLimit);
-    yield { at: fallsTo(laterLimit - part, usage, [], quota, at), cost: part };
+  for (let rest = Math.min(cost - immediate, DEBT_FACTOR_MAX * limit); rest > 0; rest -= limit) {
+    const part = Math.min(rest, limit);
+    yield { at: whenAtMost(limit - part, usage, [], quota, at), cost: part };
   }
 }
 

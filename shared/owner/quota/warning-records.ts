@@ -16,15 +16,13 @@ import {
   getPlanLimit,
   getRemaining,
   isAt,
-  isPaused,
   isRemainingLevel,
   isWatched,
   listLevels,
   measureUsage,
 } from "./warning-levels.ts";
 
-export const getPlanUnit = ({ policy }: Account): CalendarUnit | undefined =>
-  policy.windows && policy.calendar?.unit;
+export const getPlanUnit = ({ policy }: Account): CalendarUnit | undefined => policy.calendar?.unit;
 
 const describePlan = (account: Account): string => `${getPlanLimit(account)} ${getPlanUnit(account)}`;
 
@@ -86,7 +84,7 @@ export function inheritWarnings(account: Account, now: EpochMs, ended: readonly 
  */
 export function renewWarnings(account: Account, now: EpochMs): void {
   const { warned, purchase } = account;
-  if ((warned.length === 0 && purchase === undefined) || isPaused(account)) {
+  if ((warned.length === 0 && purchase === undefined) || !isWatched(account)) {
     return;
   }
 

@@ -5,7 +5,7 @@
 import { describe, it } from "vitest";
 import { seededRandom } from "../../../simulation/tools/random.ts";
 import { cases } from "../../length.ts";
-import { type Comparison, check, describeDifference } from "./account/check.ts";
+import { type Comparison, check, findDifference } from "./account/check.ts";
 import {
   CALENDAR_SHAPES,
   drawProgram,
@@ -78,9 +78,8 @@ async function compareWithControl(program: Program): Promise<Comparison> {
       isRejectedFromMemory(step, control[index] as Observation),
   );
   const isEqualSoFar =
-    actual[unequal]?.success === control[unequal]?.success &&
-    describeDifference({ ...comparison, expected: expected.slice(0, unequal) }) === undefined;
-  return unequal >= 0 && isEqualSoFar && describeDifference(comparison) !== undefined
+    actual[unequal]?.success === control[unequal]?.success && findDifference(comparison) >= unequal;
+  return unequal >= 0 && isEqualSoFar
     ? compareWithControl({ ...program, steps: program.steps.toSpliced(unequal, 1) })
     : comparison;
 }

@@ -21,6 +21,8 @@ export interface Unit {
   isCleared?: boolean;
   /** The time of the latest reset after it. */
   resetAt?: number;
+  /** After this time, a refund may no longer find it, because the customer has stayed away after an edit. */
+  foundUntil?: number;
   /** True for overage that no quota pays any more. */
   isFinal?: boolean;
   /** True for a unit that is on no invoice: that of a set count, or the copy of one that an edit has carried over. */
@@ -34,10 +36,10 @@ export interface Job {
   readonly key: string | undefined;
   readonly at: number;
   readonly until: number;
+  /** The rule under which it was granted. */
+  readonly rule: Rule;
   state: "open" | "expired" | "cancelled" | "settled";
   hasNewWindow?: boolean;
-  /** True if an edit may have left it with the old counter. */
-  mayHaveStayed?: boolean;
 }
 
 export interface Plan {
@@ -66,20 +68,18 @@ export interface WarningRecord extends Level {
   end: number;
 }
 
-/** The counter that an edit has left behind. */
-export interface LeftCounter {
-  readonly kind: string;
-  /** When each of its units stops counting. */
-  readonly ends: number[];
-  readonly records: WarningRecord[];
-}
-
 /** Plain data, so that it can be copied. */
 export interface Account {
   now: number;
   /** The rule at the customer's last call, and the one that is deployed. */
   rule: Rule;
   deployed: Rule;
+  /** The time of the first deployment since that call. */
+  deployedAt?: number | undefined;
+  /** True if a call has stated an anchor that is not in force yet. */
+  hasNextAnchor: boolean;
+  /** When the anchor in force has replaced another one. */
+  anchoredAt: number;
   window: Window;
   period: Span;
   previous: Span;
@@ -102,8 +102,9 @@ export interface Account {
   keys: Record<string, number>;
 
   /** The usage from before an edit has shifted the period, and when it stops counting. */
-  moved: { amount: number; readonly until: number }[];
-  left: LeftCounter[];
+  moved: { amount: number; readonly until: number } | undefined;
+  /** What edits have left at earlier addresses. Those accounts share `keys`, `usage` and `sent` with this one. */
+  left: Account[];
   /** Each allowed cost, and each refund as a negative cost at the time of its charge. */
   usage: { readonly at: number; readonly cost: number }[];
 
@@ -112,6 +113,10 @@ export interface Account {
   sent: (Level & { readonly used: number; readonly limit: number; readonly remaining: number })[];
   /** The last set count, until its period ends. */
   setCount: { readonly amount: number; readonly at: number } | undefined;
+  /** The time of the latest call, of the latest reset or set count, and at which unspent credits have last expired. */
+  calledAt: number;
+  resetAt: number;
+  expiredAt: number;
   lastCost: number;
   lastPurchase: number;
   /** The units that credits had paid by the last purchase of credits. */
@@ -140,13 +145,26 @@ export function createAccount(rule: Rule, now: number): Account {
   const period = findPeriod(rule, rule.window, now);
   return {
     ...{ now, rule, deployed: rule, window: rule.window, period, previous: { start: 0, end: 0 } },
-    ...{ plan: DEFAULT_PLAN, requestedAt: undefined },
+    ...{ hasNextAnchor: false, anchoredAt: 0, plan: DEFAULT_PLAN, requestedAt: undefined },
     ...{ override: undefined, bannedUntil: 0 },
-    ...{ units: [], topUps: [], credits: [], owed: 0, jobs: {}, keys: {}, moved: [], left: [], usage: [] },
+    ...{
+      units: [],
+      topUps: [],
+      credits: [],
+      owed: 0,
+      jobs: {},
+      keys: {},
+      moved: undefined,
+      left: [],
+      usage: [],
+    },
     ...{
       records: [],
       sent: [],
       setCount: undefined,
+      calledAt: now,
+      resetAt: 0,
+      expiredAt: 0,
       lastCost: 0,
       lastPurchase: 0,
       spentBefore: 0,
@@ -168,6 +186,15 @@ export const isSuspended = ({ bannedUntil, now, override }: Account): boolean =>
 export const listJobs = ({ jobs }: Account, state: Job["state"]): Job[] =>
   [...new Set(Object.values(jobs))].filter((job) => job.state === state);
 
+export const listUnsettled = (account: Account): Job[] => [
+  ...listJobs(account, "open"),
+  ...listJobs(account, "expired"),
+];
+
+/** Returns the account that has the reservation of a step, which may be one that an edit has left. */
+export const findHolder = (account: Account, id: number): Account | undefined =>
+  [account, ...account.left].find(({ jobs }) => id in jobs);
+
 export const listUnits = ({ units }: Account, payer: Payer): Unit[] =>
   units.filter((unit) => unit.payer === payer);
 
@@ -188,13 +215,13 @@ export const canReturn = ({ now }: Account, { payer, expiresAt = 0 }: Unit): boo
 /** Rule 2 */
 export function hasCredits(account: Account): boolean {
   const isRecent = (unit: Unit) => isCredit(unit) && isRefundable(account, unit);
-  return !isSliding(account.rule) && (getBalance(account) !== 0 || account.units.some(isRecent));
+  return getBalance(account) !== 0 || account.units.some(isRecent);
 }
 
 /** Rule 4: the reservations of such a customer count in the period of their grant. */
 export function hasPurchases(account: Account): boolean {
   const hasSpentTopUp = listUnits(account, "top-up").some((unit) => isRefundable(account, unit));
-  return hasCredits(account) || (!isSliding(account.rule) && (account.topUps.length > 0 || hasSpentTopUp));
+  return hasCredits(account) || account.topUps.length > 0 || hasSpentTopUp;
 }
 
 /** Rule 10: returns the units in a period's counter, without those that open reservations hold. */
@@ -217,34 +244,27 @@ export function getPlanUsage(account: Account, period = account.period): number 
   const held = account.units.filter(
     ({ isHeld, at }) => isHeld && (isDatedToGrant ? contains(period, at) : period === account.period),
   );
-  // Under a sliding window, a charge takes quota for one window even if it did not fit.
-  const takesQuota = ({ payer }: Unit) =>
-    payer === "plan" || (payer === "overage" && isSliding(account.rule));
-  return [...listCounted(account, period), ...held].filter(takesQuota).length;
+  return [...listCounted(account, period), ...held].filter(({ payer }) => payer === "plan").length;
 }
 
 export const getFreeQuota = (account: Account): number =>
   Math.max(0, getLimit(account) - getPlanUsage(account));
 
-/** Rule 1: under a limit of 0, top-ups pay nothing. Under a sliding window, all purchases wait. */
-export function getUsablePurchases(account: Account): { topUps: number; credits: number } {
-  const { rule, topUps, credits } = account;
-  return isSliding(rule)
-    ? { topUps: 0, credits: 0 }
-    : { topUps: getLimit(account) > 0 ? topUps.length : 0, credits: credits.length };
-}
+/** Rule 1: under a limit of 0, top-ups pay nothing. */
+export const countUsableTopUps = (account: Account): number =>
+  getLimit(account) > 0 ? account.topUps.length : 0;
 
-export function getRemaining(account: Account): number {
-  const { topUps, credits } = getUsablePurchases(account);
-  return isSuspended(account) ? 0 : getFreeQuota(account) + topUps + credits;
-}
+export const getRemaining = (account: Account): number =>
+  isSuspended(account) ? 0 : getFreeQuota(account) + countUsableTopUps(account) + account.credits.length;
 
 export const getUsed = (account: Account): number =>
   listCounted(account).length + account.units.filter(({ isHeld }) => isHeld).length;
 
 /** An invoice has no unsettled reservation and no set count. */
-export function getInvoice({ units, usage }: Account): Record<string, number> {
-  const billed = units.filter(({ job, isSet }) => job === undefined && !isSet);
+export function getInvoice({ units, left, usage }: Account): Record<string, number> {
+  const billed = [...units, ...left.flatMap((one) => one.units)].filter(
+    ({ job, isSet }) => job === undefined && !isSet,
+  );
   const allowed = usage.reduce((sum, { cost }) => sum + Math.max(0, cost), 0);
   const refunded = usage.reduce((sum, { cost }) => sum + Math.max(0, -cost), 0);
   const prepaid = billed.filter(isPurchased).length;

@@ -3,6 +3,7 @@ import {
   type Account,
   type Choose,
   createAccount,
+  findHolder,
   getBalance,
   getKind,
   getRemaining,
@@ -16,6 +17,7 @@ import {
   repeat,
 } from "./account.ts";
 import { refund, reset, setCount } from "./corrections.ts";
+import { followAnchor } from "./edits.ts";
 import { buyCredits, pay, payOrOwe, rebalance } from "./payers.ts";
 import { LENGTHS_MS } from "./periods.ts";
 import {
@@ -30,8 +32,16 @@ import {
 } from "./program.ts";
 import { grant, settle } from "./reservations.ts";
 import type { Observation } from "./run.ts";
-import { changeLimit, followAnchor } from "./time.ts";
-import { mayWarn, notePurchase, rearm, recordSilently, warn } from "./warnings.ts";
+import { changeLimit } from "./time.ts";
+import {
+  countSpentCredits,
+  mayWarn,
+  notePurchase,
+  rearm,
+  recordSilently,
+  renewRecords,
+  warn,
+} from "./warnings.ts";
 
 export type Call = Exclude<Step, { kind: "deploy" }>;
 type CallOf<Kind> = Call & { readonly kind: Kind };
@@ -63,13 +73,17 @@ function hasOtherPlan(account: Account, terms: Terms): boolean {
 function adoptPlan(account: Account, terms: Terms): void {
   if (hasOtherPlan(account, terms)) {
     account.requestedAt = undefined;
-    changeLimit(account, { plan: readPlan(account, terms) });
+    changeLimit(account, { plan: readPlan(account, terms) }, true);
   }
+  renewRecords(account);
 }
 
 /** Returns the account as a call with these terms finds it, and changes nothing. */
 function view(account: Account, terms: Terms): Account {
-  const copy = hasOtherPlan(account, terms) ? structuredClone(account) : account;
+  if (!hasOtherPlan(account, terms)) {
+    return account;
+  }
+  const copy = structuredClone(account);
   adoptPlan(copy, terms);
   return copy;
 }
@@ -77,8 +91,14 @@ function view(account: Account, terms: Terms): Account {
 const describe = (account: Account): Observation => ({
   used: getUsed(account),
   remaining: getRemaining(account),
-  credits: isSliding(account.rule) ? 0 : getBalance(account),
+  credits: getBalance(account),
 });
+
+/** A result's time is rounded to the minute. Latency decides that for a window which is aligned by the key. */
+function formatReset({ period }: Account, choose: Choose): string {
+  const [early, late] = [formatTime(period.end + 4 * SECOND), formatTime(period.end + 6 * SECOND)];
+  return early === late || choose() ? early : late;
+}
 
 function request(account: Account, step: CallOf<"limit" | "reserve" | "burst">, choose: Choose): Observation {
   const remaining = getRemaining(view(account, step));
@@ -101,7 +121,7 @@ function request(account: Account, step: CallOf<"limit" | "reserve" | "burst">, 
   }
   if (cost > 0 && step.kind === "reserve") {
     const { id, idempotencyKey: key, at, hold } = step;
-    grant(account, { id, key, at, until: at + hold * SECOND, state: "open" }, cost);
+    grant(account, { id, key, at, until: at + hold * SECOND, rule: account.rule, state: "open" }, cost);
   } else if (cost > 0) {
     pay(account, cost);
     account.usage.push({ at: account.now, cost });
@@ -116,7 +136,7 @@ function request(account: Account, step: CallOf<"limit" | "reserve" | "burst">, 
     return { served: cost };
   }
 
-  const hasReset = success && !isSliding(account.rule) && account.moved.length === 0;
+  const hasReset = success && !isSliding(account.rule) && account.moved === undefined;
   // In the result of `limit`, the balance is an estimate.
   const { credits, ...figures } = describe(account);
   const isEstimate =
@@ -126,7 +146,7 @@ function request(account: Account, step: CallOf<"limit" | "reserve" | "burst">, 
     success,
     ...figures,
     ...(!isEstimate && { credits }),
-    ...(hasReset && { reset: formatTime(account.period.end) }),
+    ...(hasReset && { reset: formatReset(account, choose) }),
   };
 }
 
@@ -136,18 +156,19 @@ function isRemembered({ keys, now }: Account, key: string | undefined, choose: C
   return until !== undefined && (now < until || choose());
 }
 
-/** The result of a repeated call may describe the plan that it names, or the one in force. */
+/** A repeated call changes no plan, but its result describes the one that it names. */
 function describeDuplicate(account: Account, terms: Terms, choose: Choose): Observation {
+  renewRecords(account);
   mayWarn(account, choose);
-  const described = hasOtherPlan(account, terms) && choose() ? view(account, terms) : account;
-  return { success: true, duplicate: true, ...describe(described) };
+  return { success: true, duplicate: true, ...describe(view(account, terms)) };
 }
 
 function reserve(account: Account, step: CallOf<"reserve">, choose: Choose): Observation {
   const { id, idempotencyKey: key } = step;
   if (isRemembered(account, key, choose)) {
-    const first = Object.values(account.jobs).findLast((job) => job.key === key) as Job;
-    account.jobs[id] = first;
+    const jobs = [account, ...account.left].flatMap((one) => Object.values(one.jobs));
+    const first = jobs.sort((a, b) => a.id - b.id).findLast((job) => job.key === key) as Job;
+    (findHolder(account, first.id) as Account).jobs[id] = first;
     return { ...describeDuplicate(account, step, choose), receipt: first.id };
   }
 
@@ -165,18 +186,23 @@ function reserve(account: Account, step: CallOf<"reserve">, choose: Choose): Obs
 
 /** Only the first settlement of a receipt counts. A cost of 0 frees its key. */
 function useReceipt(account: Account, { id, cost }: CallOf<"settle">, choose: Choose): Observation {
-  const job = account.jobs[id];
-  if (job === undefined || job.state === "settled") {
+  const job = account.jobs[id] as Job;
+  renewRecords(account);
+  if (job.state === "settled") {
     mayWarn(account, choose);
     return { result: false };
   }
 
-  settle(account, job, cost, choose);
+  settle(account, job, cost);
   if (cost === 0 && job.key !== undefined) {
     delete account.keys[job.key];
   }
   rebalance(account);
-  warn(account);
+  if (isSuspended(account)) {
+    mayWarn(account, choose);
+  } else {
+    warn(account);
+  }
   return { result: true };
 }
 
@@ -189,6 +215,9 @@ function purchase(account: Account, step: CallOf<"topUp" | "buy">): void {
     account.topUps.push(...repeat(step.amount, account.period.end));
   }
 
+  if (isCredits && step.amount > 0) {
+    account.spentBefore = countSpentCredits(account);
+  }
   rebalance(account);
   if (step.amount > 0) {
     notePurchase(account, step.amount, isCredits);
@@ -222,12 +251,13 @@ function adjust(account: Account, step: Adjustment, choose: Choose): Observation
   if (step.kind !== "refund" || (hasOtherPlan(account, step) && choose())) {
     adoptPlan(account, step);
   }
+  renewRecords(account);
   if (step.kind === "setCount" && step.anchor !== undefined) {
-    followAnchor(account);
+    followAnchor(account, true);
   }
   switch (step.kind) {
     case "refund":
-      refund(account, step.cost, step.chargedAt);
+      refund(account, step.cost, step.chargedAt, choose);
       rebalance(account);
       break;
     case "charge":
@@ -255,6 +285,9 @@ function command(account: Account, step: Call, choose: Choose): Observation {
   const { now, rule, bannedUntil } = account;
   const until = "seconds" in step && step.seconds !== "forever" ? now + step.seconds * SECOND : Infinity;
 
+  if (step.kind !== "block") {
+    renewRecords(account);
+  }
   if (step.kind === "block" || step.kind === "unban") {
     account.bannedUntil = step.kind === "block" ? Math.max(bannedUntil, until) : 0;
   } else if (step.kind !== "removeOverride" || account.override !== undefined) {
@@ -287,10 +320,15 @@ function command(account: Account, step: Call, choose: Choose): Observation {
 
 /** An erasure may or may not forget the idempotency keys of adjustments. */
 function forget(account: Account): Observation {
-  const jobKeys = new Set(Object.values(account.jobs).map(({ key }) => key));
+  const jobs = Object.assign({}, ...[account, ...account.left].map((one) => one.jobs)) as Account["jobs"];
+  const jobKeys = new Set(Object.values(jobs).map(({ key }) => key));
   const keys = Object.keys(account.keys).filter((key) => !jobKeys.has(key));
-  Object.assign(account, createAccount(account.rule, account.now));
+
+  Object.assign(account, createAccount(account.deployed, account.now), { jobs });
   account.keys = Object.fromEntries(keys.map((key) => [key, 0]));
+  for (const job of Object.values(jobs)) {
+    job.state = "settled";
+  }
   return { result: true };
 }
 

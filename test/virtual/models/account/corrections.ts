@@ -1,106 +1,143 @@
 /** Rules 7 and 9: refunds, resets and set counts. */
 import {
   type Account,
+  type Choose,
   canReturn,
   contains,
+  countUsableTopUps,
   findPeriod,
   getLimit,
-  getUsablePurchases,
   isCurrent,
   isPurchased,
   isRefundable,
   isSliding,
   listCounted,
-  listJobs,
   listUnits,
+  listUnsettled,
   type Unit,
 } from "./account.ts";
 import { addUnits, createUnit, removeUnits, sortForRefund, undo } from "./payers.ts";
 import { getWindow, isCalendar, listWindows } from "./periods.ts";
+import { MINUTE } from "./program.ts";
 import { cancel, holdsNoPurchase } from "./reservations.ts";
 
-/** Returns the plan's units that still count in a window of the charge: those of its own time, older ones, and newer ones. */
-function listPlanUnits(account: Account, chargedAt: number): Unit[] {
+/** Returns the plan's units that count in the same windows as the charge. If that is current, older and then newer ones follow. */
+function listPlanUnits(account: Account, statedAt: number | undefined): Unit[] {
   const { rule, now } = account;
-  const counted = new Set(listCounted(account));
-  const spans = rule.plans ? listWindows(rule).map((one) => findPeriod(rule, one, chargedAt)) : [];
-  const ownEnd = isSliding(rule) ? chargedAt : Math.min(...spans.map(({ end }) => end));
-  const countsElsewhere = ({ at, isCleared }: Unit): boolean =>
-    !isCleared && at < ownEnd && spans.some((span) => contains(span, at) && now < span.end);
+  const chargedAt = statedAt ?? now;
+  const isOwnPeriod = isCurrent(account, chargedAt);
+  const units = (isOwnPeriod ? listCounted(account) : account.units)
+    .filter(({ payer, isHeld, isCleared }) => payer === "plan" && !isHeld && !isCleared)
+    .reverse();
+  const sortByDistance = (): Unit[] =>
+    units.sort((a, b) => Math.abs(a.at - chargedAt) - Math.abs(b.at - chargedAt));
+  if (statedAt === undefined && !rule.plans) {
+    return units.sort((a, b) => b.at - a.at);
+  }
+  if (!rule.plans) {
+    return isOwnPeriod ? sortByDistance() : [];
+  }
 
-  return listUnits(account, "plan")
-    .filter(
-      (unit) => !unit.isHeld && (isCurrent(account, chargedAt) ? counted.has(unit) : countsElsewhere(unit)),
-    )
-    .reverse()
-    .sort((a, b) => Number(a.at > ownEnd) - Number(b.at > ownEnd) || b.at - a.at);
+  const listRunning = (at: number): string =>
+    listWindows(rule)
+      .filter((one) => now < findPeriod(rule, one, at).end)
+      .join();
+  const own = listRunning(chargedAt);
+  const times = [...new Set(units.map(({ at }) => at))];
+  const alike = new Set(times.filter((at) => own !== "" && listRunning(at) === own));
+  const others = isOwnPeriod ? sortByDistance().filter(({ at }) => !alike.has(at)) : [];
+  return [
+    ...units.filter(({ at }) => alike.has(at)),
+    ...others.filter(({ at }) => at < chargedAt),
+    ...others.filter(({ at }) => at >= chargedAt),
+  ];
 }
 
+const isSlidingOverage = ({ rule }: Account, { payer, isFinal }: Unit): boolean =>
+  isSliding(rule) && payer === "overage" && !isFinal;
+
+const partitionByJob = (units: readonly Unit[]): [settled: Unit[], expired: Unit[]] => [
+  units.filter(({ job }) => job === undefined),
+  units.filter(({ job }) => job !== undefined),
+];
+
 /** Returns the units of the charge's period, in the order of rule 7. */
-function listRefundable(account: Account, chargedAt: number): Unit[] {
-  const { rule, units } = account;
+function listRefundable(account: Account, statedAt: number | undefined): Unit[] {
+  const { rule, units, now } = account;
+  const chargedAt = statedAt ?? now;
   const counted = new Set(isCurrent(account, chargedAt) ? listCounted(account) : []);
   const isInPeriod = (unit: Unit): boolean =>
     counted.has(unit) ||
-    (unit.payer !== "debt" && contains(unit.period, chargedAt) && isRefundable(account, unit));
-  const waits = (unit: Unit): boolean => isPurchased(unit) && isSliding(rule);
-  const others = units.filter(
-    (unit) => unit.payer !== "plan" && !unit.isHeld && isInPeriod(unit) && !waits(unit),
-  );
-  // Under a sliding window, overage that arose after the charge is not of its period.
-  const isLater = (unit: Unit): boolean => isSliding(rule) && unit.payer === "overage" && unit.at > chargedAt;
-  const all = [
-    ...sortForRefund(others.filter((unit) => !isLater(unit))),
-    ...listPlanUnits(account, chargedAt),
-    ...others.filter(isLater),
-  ];
+    unit.payer === "debt" ||
+    (contains(unit.period, chargedAt) && isRefundable(account, unit));
+  const others = units.filter((unit) => unit.payer !== "plan" && !unit.isHeld && isInPeriod(unit));
+  const doubled = others.filter((unit) => isSlidingOverage(account, unit)).length;
+  const [settledUsage, expiredUsage] = partitionByJob(listPlanUnits(account, statedAt));
+  const all = [...sortForRefund(others), ...settledUsage.slice(doubled), ...expiredUsage];
 
   const settled = all.filter(({ job }) => job === undefined);
   const reachable = new Set(all);
-  const hasExpiredInPeriod = ({ at }: Unit): boolean =>
-    contains(findPeriod(rule, account.window, chargedAt), at);
+  const period = findPeriod(rule, account.window, chargedAt);
+  const hasExpiredInPeriod = (unit: Unit): boolean =>
+    unit.job !== undefined &&
+    !unit.isHeld &&
+    contains(period, unit.at) &&
+    (isPurchased(unit) || reachable.has(unit));
   return [
     ...settled.filter(({ resetAt }) => resetAt !== undefined && chargedAt < resetAt),
     ...settled.filter(({ resetAt }) => resetAt === undefined),
     ...settled.filter(({ resetAt }) => resetAt !== undefined && chargedAt >= resetAt),
-    ...units
-      .filter((unit) => unit.job !== undefined && reachable.has(unit) && hasExpiredInPeriod(unit))
-      .reverse(),
+    ...units.filter((unit) => hasExpiredInPeriod(unit)).reverse(),
   ];
 }
 
 /** Returns what the usage records have for the period of a charge, less its refunds. */
-function getRecordedUsage({ rule, usage }: Account, chargedAt: number): number {
+function getRefundable(account: Account, chargedAt: number, choose: Choose): number {
+  const { rule, usage, now, resetAt } = account;
+  // A step of the previous minute is 59 s old, plus the latency.
+  if (now - chargedAt < MINUTE && !choose()) {
+    return isCurrent(account, chargedAt) && chargedAt > resetAt ? 0 : Infinity;
+  }
+
   const period = isCalendar(rule)
     ? findPeriod(rule, rule.window === "forever" ? "month" : rule.window, chargedAt)
     : getWindow({ window: "month" }, undefined, chargedAt);
   return usage.reduce((sum, { at, cost }) => (contains(period, at) ? sum + cost : sum), 0);
 }
 
-export function refund(account: Account, cost: number, chargedAt: number | undefined): void {
-  const units = listRefundable(account, chargedAt ?? account.now).slice(0, cost);
+export function refund(account: Account, cost: number, chargedAt: number | undefined, choose: Choose): void {
+  const refundable = listRefundable(account, chargedAt);
+  const isFound = ({ foundUntil = Infinity }: Unit): boolean => account.now < foundUntil;
+  const units = (refundable.every(isFound) || choose() ? refundable : refundable.filter(isFound)).slice(
+    0,
+    cost,
+  );
   const counted = new Set(listCounted(account));
   const settled = units.filter(({ job }) => job === undefined);
   const undone = settled.filter((unit) => unit.payer !== "plan" || counted.has(unit)).length;
   undo(account, units);
 
+  // Under a sliding window, the counter also has the usage that was overage.
+  const overage = units.filter((unit) => isSlidingOverage(account, unit));
+  const [usage] = partitionByJob(listPlanUnits(account, chargedAt));
+  removeUnits(account, usage.slice(0, overage.length));
+
   // With the time of its charge, a refund is on the invoice even if it undoes nothing. Expired reservations never are.
-  const recorded = chargedAt === undefined ? 0 : getRecordedUsage(account, chargedAt);
+  const recorded = chargedAt === undefined ? 0 : getRefundable(account, chargedAt, choose);
   const refunded = Math.min(cost - (units.length - settled.length), Math.max(undone, recorded));
   account.usage.push({ at: chargedAt ?? account.now, cost: -refunded });
 
-  let rest = listCounted(account).length;
-  for (const moved of account.moved) {
-    moved.amount = Math.min(moved.amount, rest);
-    rest -= moved.amount;
+  if (account.moved !== undefined) {
+    account.moved.amount = Math.min(account.moved.amount, listCounted(account).length);
   }
 }
 
 /** Rule 9: empties the counter, forgives a debt and restores the spent top-ups. */
 function clearCounter(account: Account): void {
   removeUnits(account, listUnits(account, "debt"));
-  account.moved = [];
+  account.moved &&= { ...account.moved, amount: 0 };
   account.setCount = undefined;
+  account.resetAt = account.now;
 
   for (const unit of account.units.filter(({ isHeld }) => !isHeld)) {
     if (unit.payer === "top-up" && canReturn(account, unit)) {
@@ -116,7 +153,7 @@ function clearCounter(account: Account): void {
 }
 
 export function reset(account: Account): void {
-  for (const job of listJobs(account, "open").filter((one) => holdsNoPurchase(account, one))) {
+  for (const job of listUnsettled(account).filter((one) => holdsNoPurchase(account, one))) {
     cancel(account, job);
   }
   clearCounter(account);
@@ -135,7 +172,7 @@ export function setCount(account: Account, count: number, hasOtherPlan: boolean)
   account.setCount = { amount: count, at: account.now };
 
   const excess = Math.max(0, count - getLimit(account));
-  const topUps = account.topUps.splice(0, Math.min(excess, getUsablePurchases(account).topUps));
+  const topUps = account.topUps.splice(0, Math.min(excess, countUsableTopUps(account)));
   const fields = { isSet: true };
   addUnits(account, count - topUps.length, fields);
   account.units.push(

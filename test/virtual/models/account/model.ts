@@ -3,18 +3,27 @@
  * from the product. Read it beside the ten rules of "Who pays" in docs/reference/quotas.md:
  *
  * - `account.ts` has the state, which is a list of units, and the figures that follow from it.
- * - `payers.ts`, `reservations.ts`, `corrections.ts` and `time.ts` have the rules, and `warnings.ts` has the warnings.
+ * - `payers.ts`, `reservations.ts`, `corrections.ts`, `time.ts` and `edits.ts` have the rules, and `warnings.ts` has the warnings.
  * - `calls.ts` has the calls and their results.
  *
  * Where the manual allows two outcomes, the model keeps an account for each, until a result contradicts it.
  */
 import { isDeepStrictEqual } from "node:util";
-import { type Account, type Choose, createAccount, getInvoice, listCounted, type Rule } from "./account.ts";
-import { call, keepsPlan } from "./calls.ts";
+import {
+  type Account,
+  type Choose,
+  createAccount,
+  findHolder,
+  getInvoice,
+  listCounted,
+  type Rule,
+} from "./account.ts";
+import { type Call, call, keepsPlan } from "./calls.ts";
+import { move, noteAnchor, returnToGrant } from "./edits.ts";
 import { type Program, REMAINING_LEVELS, type Step, type Terms, type Version } from "./program.ts";
 import type { Observation } from "./run.ts";
-import { advance, move } from "./time.ts";
-import { renewRecords } from "./warnings.ts";
+import { advance } from "./time.ts";
+import { mayForgetPurchase } from "./warnings.ts";
 
 interface Outcome {
   readonly account: Account;
@@ -106,7 +115,9 @@ export class Model {
     const outcomes = this.#candidates.flatMap((candidate) =>
       explore(candidate, (account, choose) => {
         const result = this.#apply(account, step, choose);
-        advance(account, until, choose);
+        for (const one of [account, ...account.left]) {
+          advance(one, until, choose);
+        }
         return { error: undefined, ...result, ...this.#takeWarnings(account, step) };
       }),
     );
@@ -129,15 +140,32 @@ export class Model {
   #apply(account: Account, step: Step, choose: Choose): Observation {
     if (step.kind === "deploy") {
       account.deployed = this.#getRule(step);
+      account.deployedAt ??= step.at;
       return {};
     }
     // Without a receipt, the application makes no call.
-    if (step.kind === "settle" && !(step.id in account.jobs)) {
+    if (step.kind === "settle" && findHolder(account, step.id) === undefined) {
       return { result: false };
     }
-    move(account, choose);
-    // Under a sliding window, a period of the warnings begins with a call.
-    renewRecords(account);
+
+    // A request that an isolate rejects from memory may not move the account.
+    if (account.deployedAt !== undefined && (step.kind === "limit" || step.kind === "burst") && choose()) {
+      const result = this.#call(structuredClone(account), step, choose);
+      if (result.served === 0 || (result.success === false && result.used === undefined)) {
+        return result;
+      }
+    }
+    return this.#call(account, step, choose);
+  }
+
+  #call(account: Account, step: Call, choose: Choose): Observation {
+    mayForgetPurchase(account, choose);
+    if (step.kind === "settle") {
+      returnToGrant(account, step.id);
+    } else {
+      move(account, choose);
+    }
+    noteAnchor(account, "anchor" in step);
     return { isFallback: undefined, ...call(account, step, choose) };
   }
 

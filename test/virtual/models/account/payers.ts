@@ -3,10 +3,10 @@ import {
   type Account,
   canReturn,
   contains,
+  countUsableTopUps,
   getFreeQuota,
   getLimit,
   getPlanUsage,
-  getUsablePurchases,
   hasCredits,
   isCredit,
   isPurchased,
@@ -38,10 +38,9 @@ export function removeUnits(account: Account, units: readonly Unit[]): void {
 
 /** Rule 1. Returns the part of the cost that nothing covers. */
 export function pay(account: Account, cost: number, fields: Partial<Unit> = {}): number {
-  const usable = getUsablePurchases(account);
   const own = Math.min(cost, getFreeQuota(account));
-  const topUps = account.topUps.splice(0, Math.min(cost - own, usable.topUps));
-  const credits = account.credits.splice(0, Math.min(cost - own - topUps.length, usable.credits));
+  const topUps = account.topUps.splice(0, Math.min(cost - own, countUsableTopUps(account)));
+  const credits = account.credits.splice(0, cost - own - topUps.length);
 
   addUnits(account, own, fields);
   account.units.push(
@@ -51,14 +50,51 @@ export function pay(account: Account, cost: number, fields: Partial<Unit> = {}):
   return cost - own - topUps.length - credits.length;
 }
 
+/** Under a sliding window, all of a charge fills the counter. The overage is beside it, and only on the invoice. */
+function addSlidingOverage(account: Account, count: number): void {
+  const { now, window } = account;
+  const running = listUnits(account, "overage").filter((unit) => !unit.isFinal && now < unit.period.end);
+  const period = {
+    start: running[0]?.period.start ?? now - LENGTHS_MS[window],
+    end: now + LENGTHS_MS[window],
+  };
+  for (const unit of running) {
+    unit.period = period;
+  }
+  addUnits(account, count);
+  addUnits(account, count, { payer: "overage", period, isCleared: true });
+}
+
+/** Under a sliding window, each part of an excess counts from the time at which it fits. */
+function addSlidingExcess(account: Account, cost: number): void {
+  const limit = getLimit(account);
+  const immediate = Math.min(cost, Math.max(0, limit - listCounted(account).length));
+  addUnits(account, immediate);
+
+  for (let rest = Math.min(cost - immediate, 100 * limit); rest > 0; rest -= limit) {
+    const part = Math.min(rest, limit);
+    const newestFirst = listCounted(account).sort((a, b) => b.at - a.at);
+    addUnits(account, part, { at: (newestFirst[limit - part] as Unit).at + LENGTHS_MS[account.window] });
+  }
+}
+
 /** Rule 2: counts a cost that cannot be rejected. */
 export function payOrOwe(account: Account, cost: number, rest: "overage" | "debt", isNew = true): void {
+  if (rest === "debt" && isSliding(account.rule)) {
+    addSlidingExcess(account, cost);
+    return;
+  }
+
   const limit = getLimit(account);
   const goesNegative = limit === 0 && hasCredits(account);
-  const unpaid = pay(account, cost);
+  // Rule 7: what pays for a debt is usage of every earlier period too.
+  const fields = isNew ? {} : { period: { start: 0, end: account.period.end } };
+  const unpaid = pay(account, cost, fields);
 
   if (goesNegative) {
-    addUnits(account, unpaid, { payer: "negative" });
+    addUnits(account, unpaid, { ...fields, payer: "negative" });
+  } else if (rest === "overage" && unpaid > 0 && isSliding(account.rule)) {
+    addSlidingOverage(account, unpaid);
   } else if (rest === "debt" && isNew) {
     const room = Math.max(0, 100 * limit - listUnits(account, "debt").length);
     addUnits(account, Math.min(unpaid, room), { payer: rest });
@@ -141,12 +177,8 @@ function returnPurchases(account: Account, judged: ReadonlyMap<Unit, number>): v
   const getJudgedLimit = (unit: Unit): number => judged.get(unit) ?? unit.limit;
 
   for (const period of [account.previous, account.period]) {
-    const settled = new Set(listCounted(account, period).filter(({ job }) => job === undefined));
-    const purchased = account.units.filter(
-      (unit) =>
-        isPurchased(unit) &&
-        canReturn(account, unit) &&
-        (settled.has(unit) || (judged.has(unit) && contains(period, unit.at))),
+    const purchased = listCounted(account, period).filter(
+      (unit) => unit.job === undefined && isPurchased(unit) && canReturn(account, unit),
     );
 
     const usage = getPlanUsage(account, period);

@@ -1,7 +1,6 @@
 /** Rule 4: reservations and their settlements. */
 import {
   type Account,
-  type Choose,
   contains,
   getLimit,
   hasPurchases,
@@ -53,7 +52,7 @@ export function endHold(account: Account, job: Job): void {
   job.state = "expired";
 }
 
-export function settle(account: Account, job: Job, cost: number, choose: Choose): void {
+export function settle(account: Account, job: Job, cost: number): void {
   account.usage.push({ at: account.now, cost });
   if (job.state === "cancelled") {
     job.state = "settled";
@@ -78,11 +77,5 @@ export function settle(account: Account, job: Job, cost: number, choose: Choose)
     account,
     new Map(own.map((unit) => [unit, job.hasNewWindow ? limit : Math.max(limit, unit.limit)])),
   );
-  const excess = cost - units.length;
-  payOrOwe(account, excess, "debt");
-  if (excess > 0 && job.mayHaveStayed && choose()) {
-    for (const unit of account.units.slice(-excess)) {
-      unit.isCleared = true;
-    }
-  }
+  payOrOwe(account, cost - units.length, "debt");
 }

@@ -2,9 +2,11 @@
 import {
   type Account,
   type Choose,
+  canReturn,
+  countUsableTopUps,
   getBalance,
   getLimit,
-  getUsablePurchases,
+  getUsed,
   hasCredits,
   hasPurchases,
   isCredit,
@@ -15,10 +17,11 @@ import {
   type Level,
   listCounted,
   listUnits,
+  type Unit,
   type WarningRecord,
 } from "./account.ts";
 import { LENGTHS_MS } from "./periods.ts";
-import { REMAINING_LEVELS, RULE } from "./program.ts";
+import { DAY, REMAINING_LEVELS, RULE } from "./program.ts";
 
 const LEVELS: readonly Level[] = [
   ...RULE.warn_at.map((level): Level => ({ kind: "warn_at", level })),
@@ -31,30 +34,30 @@ interface Figures {
   readonly remaining: number;
 }
 
-const countHeldCredits = ({ units }: Account): number =>
-  units.filter((unit) => unit.isHeld && isCredit(unit)).length;
+/** Returns how many of the reserved units of this kind would return. */
+const countHeld = (account: Account, isWanted: (unit: Unit) => boolean): number =>
+  account.units.filter((unit) => unit.isHeld && isWanted(unit) && canReturn(account, unit)).length;
 
-const countSpentCredits = ({ units }: Account): number =>
+export const countSpentCredits = ({ units }: Account): number =>
   units.filter((unit) => !unit.isHeld && isCredit(unit)).length;
 
 /** Returns the figures of a warning. Reserved quota counts as left. */
 function measure(account: Account): Figures {
   const quota = getLimit(account);
-  const canBuy = !isSliding(account.rule);
-  const credits = canBuy ? Math.max(0, getBalance(account) + countHeldCredits(account)) : 0;
+  const credits = Math.max(0, getBalance(account) + countHeld(account, isCredit));
   if (quota === 0) {
     const used = Math.max(0, countSpentCredits(account) - account.spentBefore);
     return {
       used,
-      limit: canBuy ? used + getBalance(account) + countHeldCredits(account) : 0,
+      limit: used + getBalance(account) + countHeld(account, isCredit),
       remaining: credits,
     };
   }
 
   const counted = listCounted(account);
   const spent = counted.filter(isPurchased).length;
-  const heldTopUps = listUnits(account, "top-up").filter(({ isHeld }) => isHeld).length;
-  const unspent = credits + getUsablePurchases(account).topUps + heldTopUps;
+  const heldTopUps = countHeld(account, ({ payer }) => payer === "top-up");
+  const unspent = credits + countUsableTopUps(account) + heldTopUps;
   // Rule 1: usage above the limit takes nothing from a purchase.
   const own = counted.length - spent - listUnits(account, "debt").length;
   const limit = (unspent > 0 ? Math.max(quota, own) : quota) + spent + unspent;
@@ -66,8 +69,9 @@ const isAt = ({ kind, level }: Level, { used, limit, remaining }: Figures): bool
 
 const isSame = (a: Level, b: Level): boolean => a.kind === b.kind && a.level === b.level;
 
-const listRunning = ({ records, now }: Account, level: Level): WarningRecord[] =>
-  records.filter((record) => isSame(record, level) && record.end > now);
+/** A record runs until the first call after its period. */
+const listRunning = ({ records }: Account, level: Level): WarningRecord[] =>
+  records.filter((record) => isSame(record, level));
 
 /** Under a limit of 0, each level of `warn_at` is sent once for a purchase, whatever other plans have sent. */
 const isPerPurchase = ({ kind }: Level, limit: number): boolean => kind === "warn_at" && limit === 0;
@@ -79,31 +83,47 @@ const isCovered = (account: Account, level: Level): boolean =>
         ({ window, limit }) => (window === account.window || limit === 0) && limit >= getLimit(account),
       );
 
+/** A customer without purchases gets no level of `warn_remaining` that is at or above its whole quota. */
+const isMeant = (account: Account, { kind, level }: Level): boolean =>
+  kind === "warn_at" ||
+  hasPurchases(account) ||
+  account.lastPurchase > 0 ||
+  level < Math.max(account.plan.limit, getLimit(account));
+
 /** A record ends with its period, except under a limit of 0. */
 function record(account: Account, { kind, level }: Level): void {
   const { now, rule, window, period } = account;
   const limit = getLimit(account);
   const end = isSliding(rule) ? now + LENGTHS_MS[window] : period.end;
-  if (!isCovered(account, { kind, level })) {
+  if (isMeant(account, { kind, level }) && !isCovered(account, { kind, level })) {
     account.records.push({ kind, level, limit, window, end: limit === 0 ? Infinity : end });
+  }
+}
+
+/** A new period or a higher plan must not hide the fall that follows. */
+function noteRise(account: Account): void {
+  if (account.awaitsFall !== undefined) {
+    account.awaitsFall = Math.max(account.awaitsFall, measure(account).remaining);
   }
 }
 
 /** A customer who is already at a level when a plan begins inherits any running record of it. */
 export function inheritRecords(account: Account): void {
+  noteRise(account);
   const figures = measure(account);
   const sent = LEVELS.filter(
     (one) =>
       !isPerPurchase(one, getLimit(account)) &&
-      listRunning(account, one).some(({ limit }) => !isPerPurchase(one, limit)),
+      listRunning(account, one).some(({ limit, end }) => !isPerPurchase(one, limit) && end > account.now),
   );
   for (const level of sent.filter((one) => isAt(one, figures))) {
     record(account, level);
   }
 }
 
-/** A new period rearms a level of `warn_remaining` only if it puts the customer above it. */
+/** A new period rearms a level of `warn_remaining` only if it puts the customer above it, under the plan of its first call. */
 export function renewRecords(account: Account): void {
+  noteRise(account);
   const ended = account.records.filter(({ end }) => end <= account.now);
   account.records = account.records.filter(({ end }) => end > account.now);
   for (const level of ended.filter((one) => one.kind === "warn_remaining" && isAt(one, measure(account)))) {
@@ -122,7 +142,9 @@ export function recordSilently(account: Account): void {
   const figures = measure(account);
   const waits = ({ kind }: Level): boolean => kind === "warn_remaining" && account.awaitsFall !== undefined;
   account.awaitsFall = account.awaitsFall === undefined ? undefined : figures.remaining;
-  for (const level of LEVELS.filter((one) => isAt(one, figures) && !waits(one))) {
+  for (const level of LEVELS.filter(
+    (one) => isAt(one, figures) && !waits(one) && !isPerPurchase(one, getLimit(account)),
+  )) {
     record(account, level);
   }
 }
@@ -130,14 +152,25 @@ export function recordSilently(account: Account): void {
 /** A usable purchase rearms all levels of `warn_remaining`, which then wait for the remaining quota to fall. */
 export function notePurchase(account: Account, amount: number, isCredits: boolean): void {
   if (isCredits) {
-    account.spentBefore = countSpentCredits(account);
     account.records = account.records.filter((one) => !isPerPurchase(one, one.limit));
   }
-  rearm(account);
+  const kept = account.records.filter(({ kind, limit }) => !isCredits && kind !== "warn_at" && limit === 0);
   if (isCredits || getLimit(account) > 0) {
-    account.records = account.records.filter(({ kind }) => kind === "warn_at");
+    rearm(account);
+    account.records = [...account.records.filter(({ kind }) => kind === "warn_at"), ...kept];
     Object.assign(account, { lastPurchase: amount, awaitsFall: measure(account).remaining });
   }
+}
+
+/** Call this before each call. An idle counter may have been deleted, but not within 90 days of an unnoticed expiry. */
+export function mayForgetPurchase(account: Account, choose: Choose): void {
+  const { now, calledAt, expiredAt, lastPurchase, records, window } = account;
+  const isIdle = now > calledAt + 2 * LENGTHS_MS[window] && !hasPurchases(account) && getUsed(account) === 0;
+  const awaitsNotice = expiredAt > calledAt && now < expiredAt + 90 * DAY;
+  if (isIdle && !awaitsNotice && lastPurchase + records.length > 0 && choose()) {
+    Object.assign(account, { lastPurchase: 0, awaitsFall: undefined, lastCost: 0, records: [] });
+  }
+  account.calledAt = now;
 }
 
 function isReachedByRejection(
@@ -162,11 +195,6 @@ function isReachedByRejection(
 function listDue(account: Account, rejected = 0): Level[] {
   const figures = measure(account);
   const isWaiting = rejected === 0 && figures.remaining >= (account.awaitsFall ?? Infinity);
-  // A customer without purchases gets no level that is at or above its whole quota.
-  const isMeant = ({ level }: Level): boolean =>
-    hasPurchases(account) ||
-    account.lastPurchase > 0 ||
-    level < Math.max(account.plan.limit, getLimit(account));
 
   const { setCount } = account;
   const isPassedBySetCount = (level: Level): boolean =>
@@ -177,7 +205,7 @@ function listDue(account: Account, rejected = 0): Level[] {
 
   return LEVELS.filter(
     (level) =>
-      (level.kind === "warn_at" ? !isPassedBySetCount(level) : !isWaiting && isMeant(level)) &&
+      (level.kind === "warn_at" ? !isPassedBySetCount(level) : !isWaiting && isMeant(account, level)) &&
       (isAt(level, figures) || isReachedByRejection(account, level, rejected, figures)) &&
       !isCovered(account, level),
   );
