@@ -4,8 +4,8 @@ import type { Account } from "../account.ts";
 import { getOwnLimit } from "../quota/period-quota.ts";
 import { getDebt } from "./debt.ts";
 import { hasPeriods } from "./ledger.ts";
-import { canPay, isPayableIn } from "./payments.ts";
-import { countPlanUsage, getFreeQuota, getFreeTopUp } from "./quota.ts";
+import { isPayableIn } from "./payments.ts";
+import { canPay, countPlanUsage, getFreeQuota, getFreeTopUp } from "./quota.ts";
 import type { Ledger } from "./state.ts";
 
 /** Returns the name of an invariant that does not hold. */

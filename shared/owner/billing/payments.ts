@@ -19,8 +19,8 @@ import {
   undo,
   updateLedger,
 } from "./ledger.ts";
-import { findPeriod, getFreeQuota, getFreeTopUp, type OpenPeriod } from "./quota.ts";
-import type { Ledger, Posting } from "./state.ts";
+import { canPay, findPeriod, getFreeQuota, getFreeTopUp, type OpenPeriod } from "./quota.ts";
+import type { Posting } from "./state.ts";
 
 /** Charges the plan, or with a negative cost relieves it. */
 export function addPlanUsage(account: Account, spending: Spending, now: EpochMs): void {
@@ -129,16 +129,6 @@ export const isPayableIn =
   (period: OpenPeriod, now: EpochMs): Filter =>
   (one) =>
     !isPurchase(one) && mayChangePayer(one) && one.end > now && contains(period, one.at);
-
-/** Whether anything could pay for a further unit. */
-export function canPay(account: Account, ledger: Ledger): boolean {
-  const limit = getOwnLimit(account);
-  return limit === 0
-    ? account.credits !== undefined
-    : getFreeQuota(account, ledger, limit) > 0 ||
-        getFreeTopUp(account, ledger) > 0 ||
-        Boolean(account.credits?.lots.length);
-}
 
 /**
  * Lets whatever is free pay for overage, for purchases that have only stood in for it, and for the debt. Call this after anything

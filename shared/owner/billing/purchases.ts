@@ -3,7 +3,7 @@ import { FOREVER } from "../../forever.ts";
 import type { Adjustment } from "../../protocol/commands.ts";
 import { CREDIT_REFUND_TTL } from "../../protocol/credits.ts";
 import type { Stamp } from "../../protocol/list-entries.ts";
-import { after, type EpochMs, earlier, later, NEVER } from "../../time.ts";
+import { after, type EpochMs, later, NEVER } from "../../time.ts";
 import type { Account } from "../account.ts";
 import { listWithdrawn, sumLots, withdraw } from "./balance.ts";
 import { depositCredits, type Filter, listPostings, replacePayer, updateLedger } from "./ledger.ts";
@@ -66,12 +66,6 @@ export const getRefundExpiry = (account: Account, isWanted: Filter = () => true)
     (last, one) => (isWanted(one) ? later(last, after(one.end, CREDIT_REFUND_TTL)) : last),
     NEVER,
   );
-
-/** Returns until when `warn_remaining` notices that the credits have expired, or NEVER. */
-export function getExpiryNoticeEnd({ credits, purchase }: Account): EpochMs {
-  const last = purchase && credits?.lots.at(-1);
-  return last ? earlier(FOREVER, after(last.until, CREDIT_REFUND_TTL)) : NEVER;
-}
 
 /** Returns until when the credits can be spent or refunded, or NEVER if there are none. */
 export function getCreditsExpiry(account: Account): EpochMs {

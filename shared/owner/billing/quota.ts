@@ -7,7 +7,7 @@ import type { ClientQuota } from "../quota/algorithms.ts";
 import { getOwnLimit, isSuspended, readLimit } from "../quota/period-quota.ts";
 import { type Balance, deposit, sumLots } from "./balance.ts";
 import { contains, type Filter, isCounted, isHeld, isPurchase, listPostings, sumPostings } from "./ledger.ts";
-import type { Period } from "./state.ts";
+import type { Ledger, Period } from "./state.ts";
 
 /** A period that can still be charged: the ledger's own, or the previous one. */
 export type OpenPeriod = Period & { readonly topUp: number; readonly planUsage?: number };
@@ -118,11 +118,17 @@ export function addPurchases(account: Account, quota: ClientQuota): ClientQuota 
   };
 }
 
-/** Whether the client has credits, and has used up the plan's quota and its top-ups. */
-export function hasOnlyCredits(account: Account): boolean {
-  const { ledger, credits } = account;
+/** Whether the plan's quota or a top-up could pay for a further unit. */
+function hasQuota(account: Account, ledger: Ledger): boolean {
   const limit = getOwnLimit(account);
-  const isUsedUp = (period: OpenPeriod): boolean =>
-    limit === 0 || (getFreeQuota(account, period, limit) <= 0 && getFreeTopUp(account, period) === 0);
-  return ledger !== undefined && Boolean(credits?.lots.length) && isUsedUp(ledger);
+  return limit > 0 && (getFreeQuota(account, ledger, limit) > 0 || getFreeTopUp(account, ledger) > 0);
 }
+
+/** The same for any payer. Under a limit of 0, that can be a negative balance. */
+export const canPay = (account: Account, ledger: Ledger): boolean =>
+  hasQuota(account, ledger) ||
+  (account.credits !== undefined && (account.credits.lots.length > 0 || getOwnLimit(account) === 0));
+
+/** Whether the client has credits, and has used up the plan's quota and its top-ups. */
+export const hasOnlyCredits = (account: Account): boolean =>
+  Boolean(account.credits?.lots.length && account.ledger && !hasQuota(account, account.ledger));

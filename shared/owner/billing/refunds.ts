@@ -1,18 +1,13 @@
 /** What a refund undoes (rule 7). */
 import { ALGORITHMS } from "../../algorithms/table.ts";
+import { FOREVER } from "../../forever.ts";
 import type { Adjustment } from "../../protocol/commands.ts";
 import { type Spending, sumCosts } from "../../spending.ts";
 import { type EpochMs, earlier } from "../../time.ts";
 import type { Account } from "../account.ts";
 import { findChargeEntry } from "../queue/expired-slots.ts";
 import type { ExpiredSlot } from "../queue/slot-queue.ts";
-import {
-  cancelUsage,
-  getAlgorithm,
-  refundUsage,
-  refundUsageAt,
-  sumRemainingMs,
-} from "../quota/algorithms.ts";
+import { cancelUsage, getAlgorithm, refundUsageAt, sumRemainingMs } from "../quota/algorithms.ts";
 import { getBaseQuota, getLastExpiry, getPeriodEnd } from "../quota/period-quota.ts";
 import { sumLots } from "./balance.ts";
 import { addDebt, takeDebt } from "./debt.ts";
@@ -73,17 +68,12 @@ function refundPeriod(account: Account, { at, cost }: Spending, now: EpochMs): n
   return cost - missing;
 }
 
-/** The same for a sliding window or a token bucket. Without the time of its charge, the refund takes the newest usage. */
-function refundWindow(account: Account, { at, cost }: Spending, isDated: boolean, now: EpochMs): number {
+/** The same for a sliding window or a token bucket. */
+function refundWindow(account: Account, spending: Spending, now: EpochMs): number {
   const quota = getBaseQuota(account);
   const count = (): number => getAlgorithm(quota).count(account.usage, [], quota, now);
   const before = count();
-
-  if (isDated) {
-    refundUsageAt(account.usage, { at, cost }, quota, now);
-  } else {
-    refundUsage(account.usage, cost, quota);
-  }
+  refundUsageAt(account.usage, spending, quota, now);
   return before - count();
 }
 
@@ -103,11 +93,9 @@ function refundExpired(account: Account, { at, cost }: Spending, now: EpochMs): 
     return { ...slot, cost: slot.cost - amount };
   };
   leases.queue.expired = listExpiredCharges(account, now).reverse().map(shrink).reverse();
-  return (
-    cost -
-    missing +
-    sumCosts(undo(account, (one) => one.ticket === ABANDONED && contains(one, at), missing, now))
-  );
+
+  const abandoned = undo(account, (one) => one.ticket === ABANDONED && contains(one, at), missing, now);
+  return cost - missing + sumCosts(abandoned);
 }
 
 /** @param at the time under which the log has the charge. That is later than `chargedAt` if a move has carried it over. */
@@ -138,12 +126,10 @@ export function refundCost(
   for (const { at, cost } of unsettled) {
     changeLog(account, { at, cost: -cost }, now);
   }
+  const closestTo = chargedAt === undefined ? FOREVER : at;
   const fromPlan = hasPeriods(account)
     ? refundPeriod(account, { at, cost: missing }, now)
-    : Math.max(
-        0,
-        refundWindow(account, { at, cost: missing + overage }, chargedAt !== undefined, now) - overage,
-      );
+    : Math.max(0, refundWindow(account, { at: closestTo, cost: missing + overage }, now) - overage);
   for (const spending of unsettled) {
     changeLog(account, spending, now);
   }
@@ -157,12 +143,8 @@ export function refundCost(
   const mayHaveExpired =
     chargedAt !== undefined &&
     (!isCurrent || stated < forgivenUntil || ALGORITHMS[policy.algorithm].refillsEvenly);
-  addFigures(
-    account,
-    Math.min(cost - unbilled, Math.max(undone, refundable ?? (mayHaveExpired ? cost : 0))),
-    0,
-    0,
-  );
+  const refunded = Math.max(undone, refundable ?? (mayHaveExpired ? cost : 0));
+  addFigures(account, Math.min(cost - unbilled, refunded), 0, 0);
   settleUp(account, now);
 }
 

@@ -7,13 +7,14 @@
 import { sumCosts } from "../../spending.ts";
 import { type EpochMs, earlier, epochMs } from "../../time.ts";
 import type { Account } from "../account.ts";
-import { reduceCharge } from "../queue/expired-slots.ts";
+import { findChargeEntry } from "../queue/expired-slots.ts";
 import type { EndedSlot, ExpiredSlot, QueueSlot } from "../queue/slot-queue.ts";
 import { listExpiries } from "../quota/algorithms.ts";
 import { getOwnLimit, getPeriodEnd } from "../quota/period-quota.ts";
 import { sumLots } from "./balance.ts";
 import {
   addFigures,
+  changeLog,
   changePostings,
   type Filter,
   hasPeriods,
@@ -91,9 +92,11 @@ export function releaseHold(
   const period = findPeriod(account, at);
   const isCurrent = period !== undefined && period === account.ledger && hasPeriods(account);
 
-  // A view of the account shares its log.
-  account.usage = [...account.usage];
-  reduceCharge(account, at, isCurrent ? Math.min(fromPlan, countPlanUsage(account, period)) : fromPlan);
+  // A charge that has left the log must not free other quota.
+  if (findChargeEntry(account, at) >= 0) {
+    const cost = isCurrent ? Math.min(fromPlan, countPlanUsage(account, period)) : fromPlan;
+    changeLog(account, { at, cost: -cost }, now);
+  }
   if (at >= account.forgivenUntil) {
     notePlanUsage(account, { at, cost: -fromPlan });
   }

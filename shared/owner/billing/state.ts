@@ -1,7 +1,7 @@
 /** What an account has bought, and who has paid for its usage. Nothing here is changed in place, because views of an account share it. */
 
 import * as v from "valibot";
-import { count, flag, positive, time } from "../../protocol/fields.ts";
+import { count, flag, list, positive, time } from "../../protocol/fields.ts";
 import type { Stamp } from "../../protocol/list-entries.ts";
 import { stampSchema } from "../../protocol/manual-state.ts";
 import type { EpochMs } from "../../time.ts";
@@ -56,7 +56,7 @@ export const ledgerSchema = v.object({
   /** For the credits that a change of the window turns the top-up into. */
   stamp: stampSchema,
   /** In the order in which they were spent. */
-  postings: v.pipe(v.array(postingSchema), v.readonly()),
+  postings: list<Posting>(postingSchema),
   /** The period just before, for late reports and settlements. The log may have dropped its usage. */
   previous: v.optional(v.object({ ...periodFields, planUsage: count })),
   /** A row from before version 0.12.0 has not noted what purchases have paid for in this period. */

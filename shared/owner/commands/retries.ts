@@ -69,6 +69,7 @@ export const retryReset: RetryHandler = createChangeRetry(({ wasBanned, wasOverL
   wasBanned || wasOverLimit ? "other" : "releases",
 );
 
+/** This also replies to a charge or an adjustment whose idempotency key is known. */
 export const retryAdjustment: RetryHandler = (account, command, outcome, now) => {
   beginChange(account, keepLimitAndAnchor(command), now);
   const buildResult = (): CommandResult => ({
@@ -76,16 +77,9 @@ export const retryAdjustment: RetryHandler = (account, command, outcome, now) =>
     ...(outcome && { duplicate: true }),
     ...(outcome === false && { found: false }),
   });
-  return commitChange(account, command, { command: "other" }, buildResult, now);
-};
-
-export const retryCharge: RetryHandler = (account, command, isDuplicate, now) => {
-  beginChange(account, keepLimitAndAnchor(command), now);
-  const buildResult = () => ({
-    ...peek(viewNamedPlan(account, command, now), 1, now),
-    ...(isDuplicate && { duplicate: true }),
-  });
-  return commitChange(account, command, { isRevocation: takeBackLeases(account, now) }, buildResult, now);
+  const triggers: AnnouncementTriggers =
+    command.action.kind === "charge" ? { isRevocation: takeBackLeases(account, now) } : { command: "other" };
+  return commitChange(account, command, triggers, buildResult, now);
 };
 
 export const retrySettle: RetryHandler = (account, command, isSettled, now) =>

@@ -1,9 +1,3 @@
-/**
- * Reservations that were not settled in time. The owner charges them in full, because their callers may have
- * crashed. A caller may also be slow, as the stream of a language model is. So the owner remembers each
- * charge, and a late settlement corrects it once.
- */
-import { ALGORITHMS } from "../../algorithms/table.ts";
 import { SLOT_HOLD_MAX } from "../../rules/bounds/lease-limits.ts";
 import { after, type DurationMs, durationMs, type EpochMs, later, NEVER } from "../../time.ts";
 import type { Account } from "../account.ts";
@@ -60,24 +54,3 @@ export function takeExpiredSlot({ leases: { queue } }: Account, ticket: string):
 /** Returns the index of the log entry that contains the time `chargedAt`, or -1. */
 export const findChargeEntry = ({ usage }: Account, chargedAt: EpochMs): number =>
   usage.findIndex(({ at, spanMs = 0 }) => at >= chargedAt && at - spanMs <= chargedAt);
-
-/**
- * Subtracts `cost` from the log entry that contains the time `chargedAt`. Does nothing if that entry has
- * expired, so that a charge from an earlier window never frees quota in the current one.
- */
-export function reduceCharge(account: Account, chargedAt: EpochMs, cost: number): void {
-  const { usage, policy } = account;
-  const index = findChargeEntry(account, chargedAt);
-  const entry = usage[index];
-  if (entry === undefined) {
-    return;
-  }
-  // With an even refill, log entries are in units of cost × window.
-  const remaining =
-    entry.cost - cost * (ALGORITHMS[policy.algorithm].refillsEvenly ? policy.grid.lengthMs : 1);
-  if (remaining > 0) {
-    usage[index] = { ...entry, cost: remaining };
-  } else {
-    usage.splice(index, 1);
-  }
-}

@@ -377,13 +377,3 @@ function removeCost(usage: Spending[], entries: readonly Spending[], amount: num
     remaining -= entry.cost;
   }
 }
-
-/** Removes `cost` from the newest usage entries. */
-export function refundUsage(usage: Spending[], cost: number, policy: RulePolicy): void {
-  // With an even refill, log entries are in units of cost × window.
-  removeCost(
-    usage,
-    usage.toReversed(),
-    ALGORITHMS[policy.algorithm].refillsEvenly ? cost * policy.grid.lengthMs : cost,
-  );
-}
