@@ -22,7 +22,7 @@ import {
 } from "./ledger.ts";
 import { settleUp } from "./payments.ts";
 import { getCreditsExpiry, openCredits } from "./purchases.ts";
-import { countPlanUsage, getFreeTopUp, spendsTopUpOf } from "./quota.ts";
+import { countPlanUsage, getFreeTopUp, spendsTopUpOf, sumLog } from "./quota.ts";
 import { type Ledger, type Period, SET_COUNT } from "./state.ts";
 
 /** Takes the postings out of the counter. Usage that no plan has paid for must take no other window's quota. */
@@ -113,8 +113,8 @@ export function takeTopUp(account: Account, count: number, at: EpochMs): void {
 
 /** Takes `amount` of the oldest usage out of the counter, the plan's first. The quota that this frees pays only for a debt. */
 export function expireUnits(account: Account, amount: number, now: EpochMs): void {
-  const planUsage = account.ledger ? countPlanUsage(account, account.ledger) : amount;
-  changeUnits(account, isCounted, amount - planUsage, { state: "closed" });
+  const staying = account.ledger ? sumLog(account, account.ledger) - amount : 0;
+  changeUnits(account, isCounted, Infinity, { state: "closed" }, Math.max(0, staying));
   changeLog(account, { at: now, cost: -amount }, now);
 
   const isOverage: Filter = (one) => isCounted(one) && !isPurchase(one);

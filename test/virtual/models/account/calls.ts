@@ -136,6 +136,11 @@ function request(account: Account, step: CallOf<"limit" | "reserve" | "burst">, 
     return { served: cost };
   }
 
+  // An isolate that rejects from memory may still tell the owner.
+  if (!success && step.kind === "limit" && choose()) {
+    return { success, used: undefined };
+  }
+
   const hasReset = success && !isSliding(account.rule) && account.moved === undefined;
   // In the result of `limit`, the balance is an estimate.
   const { credits, ...figures } = describe(account);

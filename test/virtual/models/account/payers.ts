@@ -161,7 +161,7 @@ function payUnpaid(account: Account): void {
   const overage = listUnits(account, "overage").filter(
     (unit) => !unit.isFinal && !isSliding(rule) && now < unit.period.end && contains(period, unit.at),
   );
-  for (const unit of overage.slice(0, getFreeQuota(account))) {
+  for (const unit of overage.reverse().slice(0, getFreeQuota(account))) {
     Object.assign(unit, { payer: "plan", isCleared: false });
   }
 
