@@ -9,8 +9,8 @@ export const BILLING_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/commands/handlers.ts",
-        "const triggers = isRefund(",
-        "applyAdjustment(account, action, command.rule, now);\n  const triggers = isRefund(",
+        "return retryAdjustment(account, command, true, now);",
+        "applyAdjustment(account, action, command.rule, now);\n  return retryAdjustment(account, command, true, now);",
       ),
     ],
     caughtBy: ["adjustments", "own-limit", "limit-no-false-rejections"],

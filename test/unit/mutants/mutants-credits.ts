@@ -86,7 +86,7 @@ export const CREDIT_MUTANTS: readonly Mutant[] = [
   createMutant(
     "a refund returns no credits",
     1,
-    editBilling("refunds", "contains(one, at) && isWanted(one)", "contains(one, at) && !one.until"),
+    editBilling("refunds", "isInPeriod(one) && isWanted(one)", "isInPeriod(one) && !one.until"),
   ),
   createMutant(
     "a refund returns credits that have expired",

@@ -60,7 +60,7 @@ describe("an invariant", () => {
     ["top-up", (ledger) => ({ ledger: post(ledger, { source: "top-up" }) })],
     ["balance", () => ({ credits: { lots: [{ amount: 1, until: at(MINUTE) }], owed: 1 } })],
     ["counter", (ledger) => ({ ledger: post(ledger, { amount: 16 }) })],
-    ["debt", () => ({ slots: [15, 1].map((cost, period) => ({ at: at(period * MINUTE), cost })) })],
+    ["debt", () => ({ usage: [15, 1].map((cost, period) => ({ at: at(period * MINUTE), cost })) })],
     ["overage", (ledger) => ({ ledger: post(ledger, { source: "overage", amount: 6 }) })],
   ])("is found broken: %s", (name, damage) => {
     const { account } = createCustomer();

@@ -93,7 +93,7 @@ function listRefundable(account: Account, statedAt: number | undefined): Unit[] 
 
 /** Returns what the usage records have for the period of a charge, less its refunds. */
 function getRefundable(account: Account, chargedAt: number, choose: Choose): number {
-  const { rule, usage, now, resetAt } = account;
+  const { deployed: rule, usage, now, resetAt } = account;
   // A step of the previous minute is 59 s old, plus the latency.
   if (now - chargedAt < MINUTE && !choose()) {
     return isCurrent(account, chargedAt) && chargedAt > resetAt ? 0 : Infinity;
