@@ -35,7 +35,9 @@ export function finishBilling(account: Account, now: EpochMs): string | undefine
   }
 
   const broken = findBrokenInvariant(account, ledger, now);
-  joinPostings(account, ledger, now);
+  if (ledger.postings.length > 1) {
+    joinPostings(account, ledger, now);
+  }
 
   // A top-up that has just ended may still have to pay for its leases.
   const isNeeded = credits || ledger.topUp || ledger.postings.length > 0 || ledger.previous?.topUp;

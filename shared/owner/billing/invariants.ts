@@ -17,13 +17,14 @@ export function findBrokenInvariant(account: Account, ledger: Ledger, now: Epoch
 
   const { lots = [], owed = 0 } = account.credits ?? {};
   const hasPayableOverage = ledger.postings.some(isPayableIn(ledger, now));
-  const invariants = {
-    amounts: owed >= 0 && [...lots, ...ledger.postings].every(({ amount }) => amount > 0),
-    "top-up": getFreeTopUp(account, ledger) >= 0,
-    balance: owed === 0 || lots.length === 0,
-    counter: countPlanUsage(account, ledger) >= 0,
-    debt: getDebt(account, now) === 0 || !canPay(account, ledger),
-    overage: !hasPayableOverage || getFreeQuota(account, ledger, getOwnLimit(account)) <= 0,
-  };
-  return Object.entries(invariants).find(([, holds]) => !holds)?.[0];
+  const isPositive = ({ amount }: { readonly amount: number }): boolean => amount > 0;
+  const invariants: [name: string, holds: boolean][] = [
+    ["amounts", owed >= 0 && lots.every(isPositive) && ledger.postings.every(isPositive)],
+    ["top-up", getFreeTopUp(account, ledger) >= 0],
+    ["balance", owed === 0 || lots.length === 0],
+    ["counter", countPlanUsage(account, ledger) >= 0],
+    ["debt", getDebt(account, now) === 0 || !canPay(account, ledger)],
+    ["overage", !hasPayableOverage || getFreeQuota(account, ledger, getOwnLimit(account)) <= 0],
+  ];
+  return invariants.find(([, holds]) => !holds)?.[0];
 }

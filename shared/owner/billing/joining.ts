@@ -11,11 +11,10 @@ import type { Ledger, Posting } from "./state.ts";
 /** The maximum number of periods that are kept for refunds. It covers CREDIT_REFUND_TTL for periods of a day or longer. */
 const PERIODS_MAX = 96;
 
+const JOINED_FIELDS = ["source", "start", "end", "state", "ticket", "limit"] as const;
+
 /** Joins the postings that no later event can tell apart, and drops the oldest periods. */
 export function joinPostings(account: Account, ledger: Ledger, now: EpochMs): void {
-  const ends = [...new Set(ledger.postings.map(({ end }) => end))].sort((a, b) => b - a);
-  const droppedUntil = ends[PERIODS_MAX] ?? NEVER;
-
   // The plan's usage cannot fall below what is settled, so an earlier limit up to that amount frees no quota.
   const settled = countPlanUsage(account, ledger) - sumCosts(account.leases.queue.expired);
   const ownLimit = getOwnLimit(account);
@@ -23,25 +22,34 @@ export function joinPostings(account: Account, ledger: Ledger, now: EpochMs): vo
     isCounted(one)
       ? one.limit > settled || one.limit === ownLimit
       : isHeld(one) || (one.state === "left" && one.end === ledger.start);
+  const getWindows = (one: Posting): number | false =>
+    one.end > now && (isCounted(one) || !isPurchase(one)) && sumRemainingMs(account.policy, one.at, now);
 
   const joined = new Set<Posting>();
-  const latest = new Map<string, Posting>();
+  // A reservation's postings are compared only with each other.
+  const groups = new Map<string | EpochMs, Posting[]>();
   for (const posting of ledger.postings) {
-    const { source, end, state, ticket, at, until, amount } = posting;
-    const limit = keepsLimit(posting) ? posting.limit : 0;
-    const windows =
-      end > now && (isCounted(posting) || !isPurchase(posting)) && sumRemainingMs(account.policy, at, now);
-    const id = `${source} ${posting.start} ${end} ${state} ${ticket} ${limit} ${windows}`;
+    let next = posting.limit === 0 || keepsLimit(posting) ? posting : { ...posting, limit: 0 };
+    const group = groups.get(next.ticket || next.end) ?? [];
+    const last = group.findLast(
+      (one) =>
+        JOINED_FIELDS.every((field) => one[field] === next[field]) && getWindows(one) === getWindows(next),
+    );
 
     // Credits with different expiry times keep their order, because the last ones return first.
-    const last = latest.get(id);
-    const before = last !== undefined && last.until === until && joined.delete(last) ? last.amount : 0;
-    const next =
-      before > 0 || limit !== posting.limit ? { ...posting, limit, amount: amount + before } : posting;
-    latest.set(id, next);
-    if (end > droppedUntil || isHeld(posting)) {
-      joined.add(next);
+    if (last !== undefined && last.until === next.until) {
+      joined.delete(last);
+      next = { ...next, amount: next.amount + last.amount };
     }
+    group.push(next);
+    groups.set(next.ticket || next.end, group);
+    joined.add(next);
   }
-  setPostings(account, [...joined]);
+
+  const ends = joined.size > PERIODS_MAX ? [...new Set(ledger.postings.map(({ end }) => end))] : [];
+  const droppedUntil = ends.sort((a, b) => b - a)[PERIODS_MAX] ?? NEVER;
+  setPostings(
+    account,
+    [...joined].filter((one) => one.end > droppedUntil || isHeld(one)),
+  );
 }

@@ -38,19 +38,25 @@ export function getPeriod(account: Account, at: EpochMs): Period {
   };
 }
 
-/** Changes the account's ledger, or a new one. */
-export function updateLedger(account: Account, changes: Partial<Ledger>, now: EpochMs): Ledger {
-  account.ledger = {
-    ...(account.ledger ?? { ...getPeriod(account, now), topUp: 0, postings: [] }),
-    ...changes,
-  };
+/** Gives the account a ledger if it has none. */
+export function openLedger(account: Account, now: EpochMs): Ledger {
+  account.ledger ??= { topUp: 0, postings: [], ...getPeriod(account, now) };
   return account.ledger;
+}
+
+export function updateLedger(account: Account, changes: Partial<Ledger>, now: EpochMs): void {
+  account.ledger = { ...openLedger(account, now), ...changes };
 }
 
 export const listPostings = ({ ledger }: Account): readonly Posting[] => ledger?.postings ?? [];
 
-export const sumPostings = (account: Account, isWanted: Filter): number =>
-  listPostings(account).reduce((sum, posting) => (isWanted(posting) ? sum + posting.amount : sum), 0);
+export function sumPostings(account: Account, isWanted: Filter): number {
+  let sum = 0;
+  for (const posting of listPostings(account)) {
+    sum += isWanted(posting) ? posting.amount : 0;
+  }
+  return sum;
+}
 
 export function setPostings(account: Account, postings: readonly Posting[]): void {
   account.ledger &&= { ...account.ledger, postings: postings.filter(({ amount }) => amount > 0) };

@@ -15,9 +15,9 @@ import {
   isCounted,
   isPurchase,
   listPostings,
+  openLedger,
   post,
   undo,
-  updateLedger,
 } from "./ledger.ts";
 import { canPay, findPeriod, getFreeQuota, getFreeTopUp, type OpenPeriod } from "./quota.ts";
 import type { Posting } from "./state.ts";
@@ -70,7 +70,7 @@ export function pay(
   now: EpochMs,
   { rest, ticket, start, limit = getOwnLimit(account) }: PaymentTerms,
 ): number | undefined {
-  const ledger = updateLedger(account, {}, now);
+  const ledger = openLedger(account, now);
   const period = findPeriod(account, at);
   if (period === undefined) {
     return undefined;
@@ -108,7 +108,7 @@ export function addRollingOverage(account: Account, amount: number, now: EpochMs
 
   const isRunning: Filter = (one) => isCounted(one) && one.end > now;
   const { start = epochMs(now - account.policy.grid.lengthMs) } =
-    updateLedger(account, {}, now).postings.find(isRunning) ?? {};
+    openLedger(account, now).postings.find(isRunning) ?? {};
   const end = getPeriodEnd(account.policy, now);
   changePostings(account, isRunning, { end });
   post(account, { source: "overage", amount, at: now, start, end, state: "counted", limit: 0 });
@@ -117,7 +117,7 @@ export function addRollingOverage(account: Account, amount: number, now: EpochMs
 /** The plan's free quota under `limit` pays for these postings instead. */
 function takeOver(account: Account, isWanted: Filter, at: EpochMs, limit: number, now: EpochMs): void {
   const free = getFreeQuota(account, findPeriod(account, at) as OpenPeriod, limit);
-  for (const spending of undo(account, isWanted, free, now)) {
+  for (const spending of free > 0 ? undo(account, isWanted, free, now) : []) {
     addPlanUsage(account, spending, now);
   }
 }
@@ -141,7 +141,7 @@ export function settleUp(account: Account, now: EpochMs, takenDebt = 0): void {
     return;
   }
 
-  const ledger = updateLedger(account, {}, now);
+  const ledger = openLedger(account, now);
   const isOverage = isPayableIn(ledger, now);
   if (ledger.postings.some(isOverage)) {
     takeOver(account, isOverage, ledger.start, getOwnLimit(account), now);
@@ -149,12 +149,8 @@ export function settleUp(account: Account, now: EpochMs, takenDebt = 0): void {
 
   const isStandIn: Filter = (one) =>
     one.limit > 0 && mayChangePayer(one) && (one.until ?? one.end) > now && findPeriod(account, one.at);
-  const standIns = new Map(
-    listPostings(account)
-      .filter(isStandIn)
-      .map((one) => [`${one.limit} ${one.end}`, one]),
-  );
-  for (const { limit, at, end } of [...standIns.values()].sort((a, b) => a.limit - b.limit)) {
+  const standIns = listPostings(account).filter(isStandIn);
+  for (const { limit, at, end } of standIns.sort((a, b) => a.limit - b.limit)) {
     takeOver(account, (one) => one.limit === limit && one.end === end && isStandIn(one), at, limit, now);
   }
 

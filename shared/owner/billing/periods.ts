@@ -61,12 +61,20 @@ export function advanceLedger(account: Account, now: EpochMs): void {
     movePeriod(account, ledger, period, now);
   }
 
-  addFigures(account, 0, ledger.isUnnoted && end > now ? NaN : 0, 0);
-  const postings = listPostings(account).filter((one) => after(one.end, CREDIT_REFUND_TTL) > now);
-  updateLedger(account, { postings, isUnnoted: undefined }, now);
+  const isRefundable: Filter = (one) => after(one.end, CREDIT_REFUND_TTL) > now;
+  if (ledger.isUnnoted || !ledger.postings.every(isRefundable)) {
+    addFigures(account, 0, ledger.isUnnoted && end > now ? NaN : 0, 0);
+    updateLedger(
+      account,
+      { postings: listPostings(account).filter(isRefundable), isUnnoted: undefined },
+      now,
+    );
+  }
 
-  account.credits = credits && { ...credits, lots: credits.lots.filter(({ until }) => until > now) };
-  account.credits = getCreditsExpiry(account) > now ? account.credits : undefined;
+  if (credits !== undefined && (credits.lots[0]?.until ?? now) <= now) {
+    account.credits = { ...credits, lots: credits.lots.filter(({ until }) => until > now) };
+    account.credits = getCreditsExpiry(account) > now ? account.credits : undefined;
+  }
 }
 
 /** Turns the top-up's postings into those of credits, and returns what is left of it. The caller adds that to a balance. */

@@ -6,7 +6,14 @@ import type { Stamp } from "../../protocol/list-entries.ts";
 import { after, type EpochMs, later, NEVER } from "../../time.ts";
 import type { Account } from "../account.ts";
 import { listWithdrawn, sumLots, withdraw } from "./balance.ts";
-import { depositCredits, type Filter, listPostings, replacePayer, updateLedger } from "./ledger.ts";
+import {
+  depositCredits,
+  type Filter,
+  listPostings,
+  openLedger,
+  replacePayer,
+  updateLedger,
+} from "./ledger.ts";
 import { listHeldCredits } from "./quota.ts";
 import type { Credits } from "./state.ts";
 
@@ -20,7 +27,7 @@ export function addTopUp(account: Account, amount: number, stamp: Stamp | undefi
 
 /** Gives the account a balance if it has none, and returns its credits. */
 export function openCredits(account: Account, stamp: Stamp | undefined, now: EpochMs): Credits {
-  updateLedger(account, {}, now);
+  openLedger(account, now);
   account.credits = { lots: [], owed: 0, ...account.credits, stamp: account.credits?.stamp ?? stamp };
   return account.credits;
 }

@@ -22,14 +22,32 @@ export const hasPurchases = ({ credits, ledger }: Account): boolean =>
 export const sumLog = ({ usage }: Account, period: Period): number =>
   usage.reduce((sum, { at, cost }) => (contains(period, at) ? sum + cost : sum), 0);
 
+/** The last ledger's result of `getTotals`. One step reads it dozens of times. */
+let totals: Record<"held" | "counted" | "overage" | "topUp", number> & { ledger?: Ledger | undefined };
+
+/** Returns the sums of the postings: those held, those counted, the overage among these, and what the top-up has paid. */
+function getTotals({ ledger }: Account): typeof totals {
+  if (totals === undefined || totals.ledger !== ledger) {
+    totals = { ledger, held: 0, counted: 0, overage: 0, topUp: 0 };
+    for (const one of ledger?.postings ?? []) {
+      totals.held += isHeld(one) ? one.amount : 0;
+      totals.counted += isCounted(one) ? one.amount : 0;
+      totals.overage += isCounted(one) && !isPurchase(one) ? one.amount : 0;
+      totals.topUp += spendsTopUpOf(ledger as Ledger)(one) ? one.amount : 0;
+    }
+  }
+  return totals;
+}
+
 /** Returns what the plan has paid for in a period, without open reservations. */
 export const countPlanUsage = (account: Account, period: OpenPeriod): number =>
-  period.planUsage ?? sumLog(account, period) - sumPostings(account, isCounted);
+  period.planUsage ?? sumLog(account, period) - getTotals(account).counted;
 
 /** Returns the part of a period's quota that open reservations hold (rule 4). */
 function sumPlanHolds(account: Account, period: OpenPeriod): number {
   const isDated = hasPurchases(account);
-  let sum = -sumPostings(account, (one) => isHeld(one) && contains(period, one.at));
+  let sum =
+    getTotals(account).held && -sumPostings(account, (one) => isHeld(one) && contains(period, one.at));
   for (const { isNotified, cost, heldAt, countsFromGrant } of account.leases.queue.all) {
     const isInPeriod = isDated || countsFromGrant ? contains(period, heldAt) : period.planUsage === undefined;
     sum += isNotified && isInPeriod ? cost : 0;
@@ -47,7 +65,8 @@ export const spendsTopUpOf =
     source === "top-up" && end === period.end && state !== "reset";
 
 export const getFreeTopUp = (account: Account, period: OpenPeriod): number =>
-  period.topUp - sumPostings(account, spendsTopUpOf(period));
+  period.topUp -
+  (period === account.ledger ? getTotals(account).topUp : sumPostings(account, spendsTopUpOf(period)));
 
 /** Returns the part of the counter that credits have paid for. */
 export const getSpentCredits = (account: Account): number =>
@@ -55,13 +74,11 @@ export const getSpentCredits = (account: Account): number =>
 
 /** The result includes credits that have expired since they were reserved. */
 export const listHeldCredits = (account: Account): Lots =>
-  listPostings(account).flatMap(({ amount, until, state }) =>
-    until && state === "held" ? { amount, until } : [],
-  );
+  listPostings(account).filter((one) => one.until && isHeld(one)) as Lots;
 
 /** Returns the balance as it would be if all reservations were cancelled at `now`. */
 export const addHeldCredits = (account: Account, balance: Balance, now: EpochMs): Balance =>
-  deposit(balance, listHeldCredits(account), now);
+  getTotals(account).held > 0 ? deposit(balance, listHeldCredits(account), now) : balance;
 
 /** Returns a view of the account in which all reservations are cancelled. */
 export function omitReservations(account: Account, now: EpochMs): Account {
@@ -87,14 +104,13 @@ export function addPurchases(account: Account, quota: ClientQuota): ClientQuota 
   const limit = readLimit(quota);
   const creditsLeft = sumLots(credits?.lots ?? []);
   const left = creditsLeft + (limit > 0 ? getFreeTopUp(account, ledger) : 0);
-  const held = sumPostings(account, isHeld);
+  const { held, overage } = getTotals(account);
   // Without credits, a limit of 0 denies access again. The end of the period would not help.
   if (limit + left + held === 0) {
     return quota;
   }
 
   const free = getFreeQuota(account, ledger, limit);
-  const overage = sumPostings(account, (one) => isCounted(one) && !isPurchase(one));
   const reserved = leases.queue.all.reduce(
     (sum, { isNotified, cost, heldAt, countsFromGrant }) =>
       isNotified && !(countsFromGrant && heldAt < ledger.start) ? sum + cost : sum,
@@ -107,15 +123,11 @@ export function addPurchases(account: Account, quota: ClientQuota): ClientQuota 
     return quota;
   }
 
-  const topUp = total - limit;
-  const fromCredits = topUp - (limit > 0 ? ledger.topUp : 0);
-  return {
-    ...quota,
-    none: false,
-    limit: total,
-    purchased: topUp,
-    ...(credits && fromCredits > 0 && { credits: fromCredits }),
-  };
+  const purchased = total - limit;
+  const fromCredits = credits ? Math.max(0, purchased - (limit > 0 ? ledger.topUp : 0)) : 0;
+  // V8 adds the fields that follow a spread one by one, which is several times slower.
+  const raised = { purchased, credits: fromCredits, none: false, ...quota };
+  return Object.assign(raised, { none: false, limit: total });
 }
 
 /** Whether the plan's quota or a top-up could pay for a further unit. */

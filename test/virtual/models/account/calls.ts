@@ -202,6 +202,7 @@ function useReceipt(account: Account, { id, cost }: CallOf<"settle">, choose: Ch
   if (cost === 0 && job.key !== undefined) {
     delete account.keys[job.key];
   }
+  account.requestedAt = getUsed(account) > 0 ? account.requestedAt : undefined;
   rebalance(account);
   if (isSuspended(account)) {
     mayWarn(account, choose);
