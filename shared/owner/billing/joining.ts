@@ -31,12 +31,13 @@ export function joinPostings(account: Account, ledger: Ledger, now: EpochMs): vo
   for (const posting of ledger.postings) {
     let next = posting.limit === 0 || keepsLimit(posting) ? posting : { ...posting, limit: 0 };
     const group = groups.get(next.ticket || next.end) ?? [];
-    const last = group.findLast(
-      (one) =>
-        JOINED_FIELDS.every((field) => one[field] === next[field]) && getWindows(one) === getWindows(next),
-    );
+    const isAlike: Filter = (one) =>
+      JOINED_FIELDS.every((field) => one[field] === next[field]) && getWindows(one) === getWindows(next);
 
     // Credits with different expiry times keep their order, because the last ones return first.
+    const last = group.findLast(
+      (one) => isAlike(one) || (one.until && next.until && one.until !== next.until),
+    );
     if (last !== undefined && last.until === next.until) {
       joined.delete(last);
       next = { ...next, amount: next.amount + last.amount };

@@ -50,13 +50,8 @@ export function updateLedger(account: Account, changes: Partial<Ledger>, now: Ep
 
 export const listPostings = ({ ledger }: Account): readonly Posting[] => ledger?.postings ?? [];
 
-export function sumPostings(account: Account, isWanted: Filter): number {
-  let sum = 0;
-  for (const posting of listPostings(account)) {
-    sum += isWanted(posting) ? posting.amount : 0;
-  }
-  return sum;
-}
+export const sumPostings = (account: Account, isWanted: Filter): number =>
+  listPostings(account).reduce((sum, posting) => (isWanted(posting) ? sum + posting.amount : sum), 0);
 
 export function setPostings(account: Account, postings: readonly Posting[]): void {
   account.ledger &&= { ...account.ledger, postings: postings.filter(({ amount }) => amount > 0) };

@@ -23,7 +23,7 @@ import {
 import { settleUp } from "./payments.ts";
 import { getCreditsExpiry, openCredits } from "./purchases.ts";
 import { countPlanUsage, getFreeTopUp, spendsTopUpOf, sumLog } from "./quota.ts";
-import { type Ledger, type Period, SET_COUNT } from "./state.ts";
+import { type Ledger, type Period, type Posting, SET_COUNT } from "./state.ts";
 
 /** Takes the postings out of the counter. Usage that no plan has paid for must take no other window's quota. */
 function leaveCounter(account: Account, isLogShared: boolean, now: EpochMs): void {
@@ -85,8 +85,16 @@ export function convertTopUp(account: Account, now: EpochMs): Lots {
   }
 
   const lot = { amount: getFreeTopUp(account, ledger), until: later(ledger.end, carried?.until ?? now) };
-  changePostings(account, spendsTopUpOf(ledger), { source: "credit", until: lot.until });
-  updateLedger(account, { topUp: 0 }, now);
+  // They still return after other credits (rule 7).
+  const isSpent = spendsTopUpOf(ledger);
+  const spent = ledger.postings
+    .filter(isSpent)
+    .map((one): Posting => ({ ...one, source: "credit", until: lot.until }));
+  updateLedger(
+    account,
+    { topUp: 0, postings: [...spent, ...ledger.postings.filter((one) => !isSpent(one))] },
+    now,
+  );
   return [lot];
 }
 

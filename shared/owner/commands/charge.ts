@@ -25,11 +25,13 @@ export function applyCharge(account: Account, cost: number, now: EpochMs): void 
   advanceAccount(account, now);
   const quota = getQuota(account);
   const used = countUsage(account, [], now) + account.leases.queue.reservedCost;
+  const excess = cost - Math.max(0, (quota.burst ?? getOwnLimit(account)) - used);
 
   // A reset forgives the usage of its own millisecond, but not a charge that follows it.
-  chargeAccount(account, { at: later(now, account.forgivenUntil), cost }, now, { rest: "overage" });
+  const at = later(now, account.forgivenUntil);
+  chargeAccount(account, { at, cost }, now, { rest: excess > 0 ? "overage" : "usage" });
   if (!ALGORITHMS[quota.algorithm].hasFixedWindows) {
-    addRollingOverage(account, cost - Math.max(0, (quota.burst ?? getOwnLimit(account)) - used), now);
+    addRollingOverage(account, excess, now);
   }
 }
 

@@ -19,8 +19,8 @@ export interface Unit {
   isHeld?: boolean;
   /** True once a reset, an edit or a change of window has taken it out of the counter. */
   isCleared?: boolean;
-  /** The time of the latest reset after it. */
-  resetAt?: number;
+  /** True if it is from before a reset. */
+  isReset?: boolean;
   /** After this time, a refund may no longer find it, because the customer has stayed away after an edit. */
   foundUntil?: number;
   /** True for overage that no quota pays any more. */
@@ -101,8 +101,8 @@ export interface Account {
   /** Until when each idempotency key is certainly remembered. */
   keys: Record<string, number>;
 
-  /** The usage from before an edit has shifted the period, and when it stops counting. */
-  moved: { amount: number; readonly until: number } | undefined;
+  /** The usage from before an edit has shifted the period, and the period in which it counts. */
+  moved: { amount: number; readonly since: number; readonly until: number } | undefined;
   /** What edits have left at earlier addresses. Those accounts share `keys`, `usage` and `sent` with this one. */
   left: Account[];
   /** Each allowed cost, and each refund as a negative cost at the time of its charge. */
@@ -202,8 +202,8 @@ export const getBalance = (account: Account): number =>
   account.credits.length - account.owed - listUnits(account, "negative").length;
 
 /** Returns true if a time is in the current period, or still in a sliding window. */
-export const isCurrent = ({ rule, window, period, now }: Account, at: number): boolean =>
-  isSliding(rule) ? now < at + LENGTHS_MS[window] : contains(period, at);
+export const isCurrent = ({ rule, window, period, moved, now }: Account, at: number): boolean =>
+  isSliding(rule) ? now < at + LENGTHS_MS[window] : contains(period, at) || at >= (moved?.since ?? Infinity);
 
 /** Rule 7: a refund reaches back 90 days. */
 export const isRefundable = ({ now }: Account, { period }: Unit): boolean => now < period.end + 90 * DAY;

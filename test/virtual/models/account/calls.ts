@@ -244,6 +244,7 @@ function adjust(account: Account, step: Adjustment, choose: Choose): Observation
     return describeDuplicate(account, step, choose);
   }
   if (step.kind === "buy" && (step.expiresAt ?? Infinity) <= account.now) {
+    mayWarn(account, choose);
     return { error: "expired" };
   }
   if (key !== undefined) {

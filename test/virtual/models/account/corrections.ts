@@ -77,16 +77,16 @@ function listRefundable(account: Account, statedAt: number | undefined): Unit[] 
 
   const settled = all.filter(({ job }) => job === undefined);
   const reachable = new Set(all);
-  const period = findPeriod(rule, account.window, chargedAt);
+  const period = findPeriod(rule, account.window, isCurrent(account, chargedAt) ? now : chargedAt);
   const hasExpiredInPeriod = (unit: Unit): boolean =>
     unit.job !== undefined &&
     !unit.isHeld &&
     contains(period, unit.at) &&
     (isPurchased(unit) || reachable.has(unit));
   return [
-    ...settled.filter(({ resetAt }) => resetAt !== undefined && chargedAt < resetAt),
-    ...settled.filter(({ resetAt }) => resetAt === undefined),
-    ...settled.filter(({ resetAt }) => resetAt !== undefined && chargedAt >= resetAt),
+    ...settled.filter(({ isReset }) => isReset && chargedAt < account.resetAt),
+    ...settled.filter(({ isReset }) => !isReset),
+    ...settled.filter(({ isReset }) => isReset && chargedAt >= account.resetAt),
     ...units.filter((unit) => hasExpiredInPeriod(unit)).reverse(),
   ];
 }
@@ -145,7 +145,7 @@ function clearCounter(account: Account): void {
       unit.expiresAt = 0;
     }
     if (unit.payer !== "plan") {
-      Object.assign(unit, { isCleared: true, isFinal: true, resetAt: account.now });
+      Object.assign(unit, { isCleared: true, isFinal: true, isReset: true });
     } else {
       unit.isCleared = true;
     }

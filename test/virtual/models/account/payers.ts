@@ -141,7 +141,10 @@ export function undo(account: Account, units: readonly Unit[]): void {
 
 /** Rule 8: under another window, a top-up becomes credits, and so do its spent and held units. */
 export function convertTopUps(account: Account): void {
-  for (const unit of listUnits(account, "top-up").filter((one) => canReturn(account, one))) {
+  const spent = listUnits(account, "top-up").filter((one) => canReturn(account, one));
+  removeUnits(account, spent);
+  account.units.unshift(...spent);
+  for (const unit of spent) {
     unit.payer = "credits";
     account.spentBefore += Number(!unit.isHeld);
   }

@@ -48,7 +48,6 @@ export function endHold(account: Account, job: Job): void {
       unit.isCleared = true;
     }
   }
-  moveToEnd(account, units);
   job.state = "expired";
 }
 
