@@ -16,6 +16,7 @@ import {
   isHeld,
   isPurchase,
   listPostings,
+  openLedger,
   post,
   sumPostings,
   updateLedger,
@@ -127,10 +128,23 @@ export function takeTopUp(account: Account, count: number, at: EpochMs): void {
   }
 }
 
-/** Takes `amount` of the oldest usage out of the counter, the plan's first. The quota that this frees pays only for a debt. */
-export function expireUnits(account: Account, amount: number, now: EpochMs): void {
-  const staying = account.ledger ? sumLog(account, account.ledger) - amount : 0;
-  changeUnits(account, isCounted, Infinity, { state: "closed" }, Math.max(0, staying));
+/** Ends a carried top-up, and `amount` of the oldest usage, the plan's first. The quota that this frees pays only for a debt. */
+export function expireUnits(
+  account: Account,
+  { amount, topUp }: Record<"amount" | "topUp", number>,
+  now: EpochMs,
+): void {
+  const ledger = openLedger(account, now);
+  const spent = sumPostings(account, spendsTopUpOf(ledger));
+  updateLedger(account, { topUp: Math.max(spent, ledger.topUp - Math.max(0, topUp - spent)) }, now);
+
+  changeUnits(
+    account,
+    isCounted,
+    Infinity,
+    { state: "closed" },
+    Math.max(0, sumLog(account, ledger) - amount),
+  );
   changeLog(account, { at: now, cost: -amount }, now);
 
   const isOverage: Filter = (one) => isCounted(one) && !isPurchase(one);
@@ -140,10 +154,12 @@ export function expireUnits(account: Account, amount: number, now: EpochMs): voi
   settleUp(account, now);
 }
 
-/** Gives the current period what is left of the previous one's top-up, up to `max`. */
-export function continueTopUp(account: Account, max: number, now: EpochMs): void {
+/** Gives the current period what is left of the previous one's top-up, up to `max`. Returns that amount. */
+export function continueTopUp(account: Account, max: number, now: EpochMs): number {
   const previous = account.ledger?.previous;
-  if (previous !== undefined) {
-    updateLedger(account, { topUp: Math.min(max, getFreeTopUp(account, previous)) }, now);
+  const topUp = previous ? Math.min(max, getFreeTopUp(account, previous)) : 0;
+  if (topUp > 0) {
+    updateLedger(account, { topUp }, now);
   }
+  return topUp;
 }

@@ -107,7 +107,9 @@ export function refundCost(
 ): void {
   const { policy, forgivenUntil } = account;
   const stated = earlier(chargedAt ?? at, at);
-  const isInPeriod: Filter = (one) => !one.ticket && (contains(one, at) || contains(one, stated));
+  const isCurrent = getPeriodEnd(policy, at) > now;
+  const isInPeriod: Filter = (one) =>
+    !one.ticket && (contains(one, stated) || (isCurrent && isCounted(one) && hasPeriods(account)));
   let missing = cost;
   const undoPostings = (isWanted: Filter): void => {
     missing -= sumCosts(undo(account, (one) => isInPeriod(one) && isWanted(one), missing, now));
@@ -138,7 +140,6 @@ export function refundCost(
   const unbilled = refundExpired(account, { at, cost: missing }, now);
 
   // The counter cannot say how much usage there was once that has expired, or has been reset.
-  const isCurrent = getPeriodEnd(policy, at) > now;
   const undone = cost - missing - (isCurrent ? 0 : fromPlan);
   const mayHaveExpired =
     chargedAt !== undefined &&

@@ -248,10 +248,10 @@ function takeWindow(policy: RulePolicy, arriving: RulePolicy, now: EpochMs): Rul
     return policy;
   }
 
-  // An anchor is a local time. In another zone, the one that was replaced can be the right one again.
+  // An anchor is a local time. In another zone, the next call has to correct it, whatever came before.
   const { unit, timeZone } = policy.calendar;
-  const { next: _, replaced: __, ...inForce } = arriving.calendar;
-  const calendar = { ...(timeZone === inForce.timeZone ? arriving.calendar : inForce), unit, timeZone };
+  const { anchor, timeZone: earlierZone } = arriving.calendar;
+  const calendar = { ...(timeZone === earlierZone ? arriving.calendar : { anchor }), unit, timeZone };
   return { ...policy, calendar, grid: getCalendarAlignment(calendar, now) };
 }
 
@@ -277,9 +277,12 @@ function shiftUsage(account: Account, arriving: Account, sourceEnd: EpochMs, now
     at = getPeriodEnd(policy, at);
   }
 
-  const until = arriving.carried?.until ?? sourceEnd;
-  const topUp = arriving.ledger?.topUp ?? 0;
-  account.carried = until === getPeriodEnd(policy, now) ? undefined : { amount, topUp, at: now, until };
+  // A top-up lasts at least until this account's period ends.
+  const { carried, ledger } = arriving;
+  const until = carried && carried.amount + carried.topUp > 0 ? carried.until : sourceEnd;
+  const end = getPeriodEnd(policy, now);
+  const topUp = until > end ? (ledger?.topUp ?? 0) : 0;
+  account.carried = until === end ? undefined : { amount, topUp, at: now, until };
 }
 
 /** Keeps a later move from adding the source's count and automatic ban again. */

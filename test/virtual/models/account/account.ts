@@ -27,6 +27,8 @@ export interface Unit {
   isFinal?: boolean;
   /** True for a unit that is on no invoice: that of a set count, or the copy of one that an edit has carried over. */
   isSet?: boolean;
+  /** True if a refund has taken it out of the longer windows, after its own period had ended. */
+  isRefundedLate?: boolean;
   /** True if it counts only under "forever" (rule 9). */
   isKept?: boolean;
 }
@@ -78,8 +80,6 @@ export interface Account {
   deployedAt?: number | undefined;
   /** True if a call has stated an anchor that is not in force yet. */
   hasNextAnchor: boolean;
-  /** When the anchor in force has replaced another one. */
-  anchoredAt: number;
   window: Window;
   period: Span;
   previous: Span;
@@ -102,7 +102,7 @@ export interface Account {
   keys: Record<string, number>;
 
   /** The usage from before an edit has shifted the period, and the period in which it counts. */
-  moved: { amount: number; readonly since: number; readonly until: number } | undefined;
+  moved: { amount: number; hasTopUp: boolean; since: number; until: number } | undefined;
   /** What edits have left at earlier addresses. Those accounts share `keys`, `usage` and `sent` with this one. */
   left: Account[];
   /** Each allowed cost, and each refund as a negative cost at the time of its charge. */
@@ -145,7 +145,7 @@ export function createAccount(rule: Rule, now: number): Account {
   const period = findPeriod(rule, rule.window, now);
   return {
     ...{ now, rule, deployed: rule, window: rule.window, period, previous: { start: 0, end: 0 } },
-    ...{ hasNextAnchor: false, anchoredAt: 0, plan: DEFAULT_PLAN, requestedAt: undefined },
+    ...{ hasNextAnchor: false, plan: DEFAULT_PLAN, requestedAt: undefined },
     ...{ override: undefined, bannedUntil: 0 },
     ...{
       units: [],
@@ -244,7 +244,11 @@ export function getPlanUsage(account: Account, period = account.period): number 
   const held = account.units.filter(
     ({ isHeld, at }) => isHeld && (isDatedToGrant ? contains(period, at) : period === account.period),
   );
-  return [...listCounted(account, period), ...held].filter(({ payer }) => payer === "plan").length;
+  const refunded = account.units.filter(
+    ({ isRefundedLate, at }) => isRefundedLate && period === account.previous && contains(period, at),
+  );
+  return [...listCounted(account, period), ...held, ...refunded].filter(({ payer }) => payer === "plan")
+    .length;
 }
 
 export const getFreeQuota = (account: Account): number =>

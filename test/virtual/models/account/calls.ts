@@ -191,13 +191,15 @@ function reserve(account: Account, step: CallOf<"reserve">, choose: Choose): Obs
 
 /** Only the first settlement of a receipt counts. A cost of 0 frees its key. */
 function useReceipt(account: Account, { id, cost }: CallOf<"settle">, choose: Choose): Observation {
-  const job = account.jobs[id] as Job;
+  const job = findHolder(account, id)?.jobs[id] as Job;
   renewRecords(account);
   if (job.state === "settled") {
     mayWarn(account, choose);
     return { result: false };
   }
 
+  // A reservation returns to its rule only with a purchase. Otherwise its settlement is only on the invoice.
+  job.state = id in account.jobs ? job.state : "cancelled";
   settle(account, job, cost);
   if (cost === 0 && job.key !== undefined) {
     delete account.keys[job.key];

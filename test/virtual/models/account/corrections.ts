@@ -82,7 +82,7 @@ function listRefundable(account: Account, statedAt: number | undefined): Unit[] 
     unit.job !== undefined &&
     !unit.isHeld &&
     contains(period, unit.at) &&
-    (isPurchased(unit) || reachable.has(unit));
+    (isPurchased(unit) ? isRefundable(account, unit) : reachable.has(unit));
   return [
     ...settled.filter(({ isReset }) => isReset && chargedAt < account.resetAt),
     ...settled.filter(({ isReset }) => !isReset),
@@ -116,6 +116,10 @@ export function refund(account: Account, cost: number, chargedAt: number | undef
   const settled = units.filter(({ job }) => job === undefined);
   const undone = settled.filter((unit) => unit.payer !== "plan" || counted.has(unit)).length;
   undo(account, units);
+
+  // Rule 7: the counter of a period that has ended stays, so no purchase returns in it.
+  const late = settled.filter((unit) => unit.payer === "plan" && contains(account.previous, unit.at));
+  account.units.push(...late.map((unit) => ({ ...unit, isCleared: true, isRefundedLate: true })));
 
   // Under a sliding window, the counter also has the usage that was overage.
   const overage = units.filter((unit) => isSlidingOverage(account, unit));

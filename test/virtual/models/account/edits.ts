@@ -28,18 +28,22 @@ function shiftPeriod(account: Account, next: Span): void {
   const { start, end } = next;
   const counted = new Set(listCounted(account));
   const amount = counted.size - listUnits(account, "debt").length;
-  account.moved = { amount, since: moved?.since ?? period.start, until: moved?.until ?? period.end };
+  const isStillMoved = moved !== undefined && (moved.amount > 0 || moved.hasTopUp);
+  const { since, until } = isStillMoved ? moved : { since: period.start, until: period.end };
+  const hasTopUp =
+    until > end && (account.topUps.length > 0 || [...counted].some(({ payer }) => payer === "top-up"));
+  account.moved = { amount, hasTopUp, since, until };
   account.period = next;
   account.previous = { start: 0, end: 0 };
   for (const unit of units.filter(({ isHeld }) => !isHeld)) {
     Object.assign(unit, counted.has(unit) ? { at: Math.max(unit.at, start) } : { isCleared: true });
   }
 
-  account.topUps = account.topUps.map((until) => Math.max(until, end));
+  account.topUps = account.topUps.map(() => Math.max(until, end));
   for (const unit of account.units.filter((one) => one.period.end === period.end)) {
     unit.period = { start: unit.period.start, end };
     if (unit.payer === "top-up" && canReturn(account, unit)) {
-      unit.expiresAt = Math.max(unit.expiresAt as number, end);
+      unit.expiresAt = Math.max(until, end);
     }
   }
 }
@@ -56,25 +60,20 @@ function keepLocalTime({ time_zone: from = "UTC" }: Rule, rule: Rule): Rule {
 }
 
 /**
- * A new anchor waits for a period without usage or top-ups, and for one whole period after the last change.
+ * A new anchor waits for a period without usage or top-ups.
  * @param isSet true for a set count, with which it applies at once
  */
 export function followAnchor(account: Account, isSet = false): void {
   const { rule, deployed, window, now, period, topUps, units } = account;
-  const { start } = findPeriod(rule, window, now);
-  const hasWaited = findPeriod(rule, window, start - 1).start >= account.anchoredAt;
-  if (
-    !account.hasNextAnchor ||
-    !(isSet || (hasWaited && listCounted(account).length + topUps.length === 0))
-  ) {
+  if (!account.hasNextAnchor || !(isSet || listCounted(account).length + topUps.length === 0)) {
     return;
   }
 
   account.rule = { ...rule, origin: deployed.origin };
   account.hasNextAnchor = false;
-  account.anchoredAt = units.some(({ isCleared, isHeld }) => !isCleared && !isHeld) ? period.start : 0;
+  const since = units.some(({ isCleared, isHeld }) => !isCleared && !isHeld) ? period.start : 0;
   const next = findPeriod(account.rule, window, now);
-  shiftPeriod(account, { start: Math.max(account.anchoredAt, next.start), end: next.end });
+  shiftPeriod(account, { start: Math.max(since, next.start), end: next.end });
   account.moved = undefined;
   account.topUps.fill(account.period.end);
 }
@@ -94,6 +93,10 @@ function keepCounter(account: Account, deployed: Rule): void {
   for (const unit of deployed.plans && !rule.plans ? account.units.filter(({ isHeld }) => !isHeld) : []) {
     unit.isCleared ||= unit.payer === "plan" && !counted.has(unit);
     unit.at = unit.payer === "plan" && counted.has(unit) ? first : unit.at;
+  }
+
+  if (deployed.plans && !rule.plans) {
+    account.previous = { start: 0, end: 0 };
   }
 
   account.rule = isCalendar(rule) ? keepLocalTime(rule, { ...deployed, origin: rule.origin }) : deployed;
@@ -127,7 +130,7 @@ function handOver(source: Account, target: Account): void {
   const { end } = target.period;
   for (const unit of leaving) {
     const period = { start: unit.period.start, end: Math.min(unit.period.end, end) };
-    target.units.push({ ...unit, period, ...(!unit.isHeld && { isCleared: true, isFinal: true }) });
+    target.units.push({ ...unit, period, limit: 0, ...(!unit.isHeld && { isCleared: true, isFinal: true }) });
   }
   if (takesPurchases) {
     addCredits(target, source.credits);
@@ -197,5 +200,7 @@ export function returnToGrant(account: Account, id: number): void {
     account.plan = account.plan.isFromCode ? account.plan : home.plan;
     changeCounter(account, home);
   }
-  keepCounter(account, { ...rule, ...(account.rule.plans && { plans: account.rule.plans }) });
+  if (getKind(rule) === getKind(account.rule)) {
+    keepCounter(account, { ...rule, ...(account.rule.plans && { plans: account.rule.plans }) });
+  }
 }

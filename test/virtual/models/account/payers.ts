@@ -106,10 +106,10 @@ export function payOrOwe(account: Account, cost: number, rest: "overage" | "debt
 /** Rule 3: credits first pay a negative balance, and become the payer of its oldest units. */
 export function addCredits(account: Account, expiries: readonly number[]): void {
   const credits = [...account.credits, ...expiries].filter((until) => until > account.now).sort(byTime);
+  account.owed -= credits.splice(0, account.owed).length;
   for (const unit of listUnits(account, "negative").slice(0, credits.length)) {
     Object.assign(unit, { payer: "credits", expiresAt: credits.shift() });
   }
-  account.owed -= credits.splice(0, account.owed).length;
   account.credits = credits;
 }
 
@@ -176,9 +176,7 @@ function payUnpaid(account: Account): void {
 }
 
 /** Rule 5: the plan's quota replaces purchases, lowest limit first. */
-function returnPurchases(account: Account, judged: ReadonlyMap<Unit, number>): void {
-  const getJudgedLimit = (unit: Unit): number => judged.get(unit) ?? unit.limit;
-
+function returnPurchases(account: Account): void {
   for (const period of [account.previous, account.period]) {
     const purchased = listCounted(account, period).filter(
       (unit) => unit.job === undefined && isPurchased(unit) && canReturn(account, unit),
@@ -186,10 +184,8 @@ function returnPurchases(account: Account, judged: ReadonlyMap<Unit, number>): v
 
     const usage = getPlanUsage(account, period);
     const replaced: Unit[] = [];
-    for (const unit of sortForRefund(purchased).sort((a, b) =>
-      byTime(getJudgedLimit(a), getJudgedLimit(b)),
-    )) {
-      if (usage + replaced.length < getJudgedLimit(unit)) {
+    for (const unit of sortForRefund(purchased).sort((a, b) => byTime(a.limit, b.limit))) {
+      if (usage + replaced.length < unit.limit) {
         replaced.push(unit);
       }
     }
@@ -198,14 +194,11 @@ function returnPurchases(account: Account, judged: ReadonlyMap<Unit, number>): v
   }
 }
 
-/**
- * Applies rules 3 and 5, which hold at every moment.
- * @param judged the purchased units of a reservation that is being settled, with the limit by which each is judged
- */
-export function rebalance(account: Account, judged: ReadonlyMap<Unit, number> = new Map()): void {
+/** Applies rules 3 and 5, which hold at every moment. */
+export function rebalance(account: Account): void {
   payUnpaid(account);
   if (!isSliding(account.rule)) {
-    returnPurchases(account, judged);
+    returnPurchases(account);
     payUnpaid(account);
   }
 }

@@ -69,12 +69,10 @@ export function settle(account: Account, job: Job, cost: number): void {
     unit.job = undefined;
   }
 
-  // Rule 5: its own purchases are judged by the higher limit, or under another window by the current one.
-  const limit = getLimit(account);
-  const own = units.filter(isPurchased);
-  rebalance(
-    account,
-    new Map(own.map((unit) => [unit, job.hasNewWindow ? limit : Math.max(limit, unit.limit)])),
-  );
+  // Rule 5: its own purchases are judged by the higher limit.
+  for (const unit of units) {
+    unit.limit = Math.max(unit.limit, getLimit(account));
+  }
+  rebalance(account);
   payOrOwe(account, cost - units.length, "debt");
 }

@@ -45,6 +45,9 @@ export function changeLimit(
     )) {
       unit.isCleared = true;
     }
+    for (const unit of account.units) {
+      unit.limit = 0;
+    }
     convertTopUps(account);
     enterWindow(account);
   }
