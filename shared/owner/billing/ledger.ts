@@ -12,7 +12,7 @@ import { getAlignmentAt } from "../../calendar.ts";
 import { FOREVER } from "../../forever.ts";
 import type { Lots } from "../../protocol/credits.ts";
 import type { Spending } from "../../spending.ts";
-import { type EpochMs, windowAt, windowStart } from "../../time.ts";
+import { type EpochMs, NEVER, windowAt, windowStart } from "../../time.ts";
 import type { Account } from "../account.ts";
 import { cancelUsage, getAlgorithm } from "../quota/algorithms.ts";
 import { getBaseQuota, getPeriodEnd } from "../quota/period-quota.ts";
@@ -126,33 +126,43 @@ export function post(account: Account, posting: Posting): void {
   noteUnits(account, posting, amount);
 }
 
+const UNDO_ORDER = { overage: 0, credit: 1, "top-up": 2 } as const;
+
 /** Undoes up to `cost` units of these postings, in the reverse order of payment (rules 7 and 8). Returns those units. */
 export function undo(account: Account, isWanted: Filter, cost: number, now: EpochMs): Spending[] {
+  const getRank = (one: Posting): number => (isCounted(one) ? FOREVER + 1 : one.end);
+  const wanted = listPostings(account)
+    .filter(isWanted)
+    .reverse()
+    .sort((a, b) => UNDO_ORDER[a.source] - UNDO_ORDER[b.source] || getRank(b) - getRank(a));
+
   const undone: Spending[] = [];
+  const rests = new Map<Posting, Posting>();
+  const returned: Lots[number][] = [];
   let missing = cost;
-  for (const source of ["overage", "credit", "top-up"]) {
-    while (missing > 0) {
-      const postings = listPostings(account);
-      const index = postings.findLastIndex((one) => one.source === source && isWanted(one));
-      const posting = postings[index];
-      if (posting === undefined) {
-        break;
-      }
-
-      const { at, until } = posting;
-      const amount = Math.min(missing, posting.amount);
-      setPostings(account, postings.with(index, { ...posting, amount: posting.amount - amount }));
-      noteUnits(account, posting, -amount);
-      if (until !== undefined) {
-        depositCredits(account, [{ amount, until }], now);
-      }
-      if (isCounted(posting) && hasPeriods(account)) {
-        changeLog(account, { at, cost: -amount }, now);
-      }
-
-      undone.push({ at, cost: amount });
-      missing -= amount;
+  for (const posting of wanted) {
+    const { at, until = NEVER } = posting;
+    const amount = Math.min(missing, posting.amount);
+    if (amount <= 0) {
+      break;
     }
+
+    rests.set(posting, { ...posting, amount: posting.amount - amount });
+    returned.push({ amount, until });
+    noteUnits(account, posting, -amount);
+    if (isCounted(posting) && hasPeriods(account)) {
+      changeLog(account, { at, cost: -amount }, now);
+    }
+    undone.push({ at, cost: amount });
+    missing -= amount;
+  }
+
+  if (undone.length > 0) {
+    setPostings(
+      account,
+      listPostings(account).map((one) => rests.get(one) ?? one),
+    );
+    depositCredits(account, returned, now);
   }
   return undone;
 }

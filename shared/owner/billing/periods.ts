@@ -135,8 +135,9 @@ export function expireUnits(
   now: EpochMs,
 ): void {
   const ledger = openLedger(account, now);
-  const spent = sumPostings(account, spendsTopUpOf(ledger));
-  updateLedger(account, { topUp: Math.max(spent, ledger.topUp - Math.max(0, topUp - spent)) }, now);
+  const isSpent = spendsTopUpOf(ledger);
+  changeUnits(account, isSpent, Infinity, { until: now }, Math.max(0, sumPostings(account, isSpent) - topUp));
+  updateLedger(account, { topUp: Math.max(0, ledger.topUp - topUp) }, now);
 
   changeUnits(
     account,

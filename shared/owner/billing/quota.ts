@@ -61,8 +61,8 @@ export const getFreeQuota = (account: Account, period: OpenPeriod, limit: number
 
 export const spendsTopUpOf =
   (period: Period): Filter =>
-  ({ source, end, state }) =>
-    source === "top-up" && end === period.end && state !== "reset";
+  ({ source, end, state, until }) =>
+    source === "top-up" && end === period.end && state !== "reset" && until === undefined;
 
 export const getFreeTopUp = (account: Account, period: OpenPeriod): number =>
   period.topUp -

@@ -5,7 +5,7 @@ import type { Adjustment } from "../../protocol/commands.ts";
 import { type Spending, sumCosts } from "../../spending.ts";
 import { type EpochMs, earlier } from "../../time.ts";
 import type { Account } from "../account.ts";
-import { findChargeEntry } from "../queue/expired-slots.ts";
+import { isLogged } from "../queue/expired-slots.ts";
 import type { ExpiredSlot } from "../queue/slot-queue.ts";
 import { cancelUsage, getAlgorithm, refundUsageAt, sumRemainingMs } from "../quota/algorithms.ts";
 import { getBaseQuota, getLastExpiry, getPeriodEnd } from "../quota/period-quota.ts";
@@ -35,7 +35,7 @@ function listExpiredCharges(account: Account, now: EpochMs): ExpiredCharge[] {
   const byTicket = Map.groupBy(listPostings(account), ({ ticket }) => ticket);
   return account.leases.queue.expired.map((slot) => {
     const prepaid = sumLots(byTicket.get(slot.ticket) ?? []);
-    const counts = findChargeEntry(account, slot.at) >= 0 && getLastExpiry(account.policy, slot.at) > now;
+    const counts = isLogged(account, slot.at) && getLastExpiry(account.policy, slot.at) > now;
     return [slot, prepaid, counts ? slot.cost - prepaid : 0];
   });
 }
@@ -94,8 +94,8 @@ function refundExpired(account: Account, { at, cost }: Spending, now: EpochMs): 
   };
   leases.queue.expired = listExpiredCharges(account, now).reverse().map(shrink).reverse();
 
-  const abandoned = undo(account, (one) => one.ticket === ABANDONED && contains(one, at), missing, now);
-  return cost - missing + sumCosts(abandoned);
+  const isAbandoned: Filter = (one) => one.ticket === ABANDONED && getPeriodEnd(policy, one.at) === end;
+  return cost - missing + sumCosts(undo(account, isAbandoned, missing, now));
 }
 
 /** @param at the time under which the log has the charge. That is later than `chargedAt` if a move has carried it over. */

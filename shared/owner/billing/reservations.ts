@@ -7,7 +7,7 @@
 import { sumCosts } from "../../spending.ts";
 import { type EpochMs, earlier, epochMs } from "../../time.ts";
 import type { Account } from "../account.ts";
-import { findChargeEntry } from "../queue/expired-slots.ts";
+import { isLogged } from "../queue/expired-slots.ts";
 import type { EndedSlot, ExpiredSlot, QueueSlot } from "../queue/slot-queue.ts";
 import { listExpiries } from "../quota/algorithms.ts";
 import { getOwnLimit, getPeriodEnd } from "../quota/period-quota.ts";
@@ -93,7 +93,7 @@ export function releaseHold(
   const isCurrent = period !== undefined && period === account.ledger && hasPeriods(account);
 
   // A charge that has left the log must not free other quota.
-  if (findChargeEntry(account, at) >= 0) {
+  if (isLogged(account, at)) {
     const cost = isCurrent ? Math.min(fromPlan, countPlanUsage(account, period)) : fromPlan;
     changeLog(account, { at, cost: -cost }, now);
   }

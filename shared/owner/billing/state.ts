@@ -22,7 +22,7 @@ const postingSchema = v.object({
   /** The period in which a refund finds them. */
   start: time,
   end: time,
-  /** When the credits expire. */
+  /** When the credits expire, or when a top-up has ended before its period. */
   until: v.optional(time),
   /**
    * - `held`: by an open reservation.

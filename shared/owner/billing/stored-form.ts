@@ -9,7 +9,7 @@ import { getOwnLimit } from "../quota/period-quota.ts";
 import { sumLots } from "./balance.ts";
 import { contains, isCounted, isHeld, isPurchase, listPostings, sumPostings } from "./ledger.ts";
 import { convertToLedger } from "./legacy-ledger.ts";
-import { addHeldCredits, getSpentCredits, sumLog } from "./quota.ts";
+import { addHeldCredits, getSpentCredits, spendsTopUpOf, sumLog } from "./quota.ts";
 import type { Credits, Ledger, Posting } from "./state.ts";
 import type { BillingFields, CreditRecord } from "./stored-fields.ts";
 
@@ -68,7 +68,7 @@ export function encodeCredits(account: Account, credits: Credits): object {
 /** Returns the fields that only the row of an account with a ledger has. */
 export function encodeLedger(account: Account, ledger: Ledger): object {
   const { start, topUp: amount, stamp, postings } = ledger;
-  const spent = sumPostings(account, (one) => one.source === "top-up" && isCounted(one));
+  const spent = sumPostings(account, (one) => spendsTopUpOf(ledger)(one) && isCounted(one));
   const base = Math.max(0, sumLog(account, ledger) - getSpentCredits(account) - spent);
 
   // Version 0.12.0 expects the overage that the counter includes at the end.

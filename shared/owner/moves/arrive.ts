@@ -15,7 +15,7 @@ import { sumCosts } from "../../spending.ts";
 import { type EpochMs, later } from "../../time.ts";
 import { type Account, getParcel, type WarningRecord } from "../account.ts";
 import { convertTopUp, getDebt, hasPurchases, listHeldCredits, mergeLedgers } from "../billing/billing.ts";
-import { findChargeEntry } from "../queue/expired-slots.ts";
+import { isLogged } from "../queue/expired-slots.ts";
 import { getAlgorithm } from "../quota/algorithms.ts";
 import { noteAnchor } from "../quota/anchor.ts";
 import { advanceAccount, BY_PLAN, chargeAccount } from "../quota/charges.ts";
@@ -263,7 +263,7 @@ function shiftUsage(account: Account, arriving: Account, sourceEnd: EpochMs, now
 
   const { queue } = account.leases;
   const isCounted = (at: EpochMs): boolean =>
-    findChargeEntry(arriving, at) >= 0 && getPeriodEnd(arriving.policy, at) === sourceEnd;
+    isLogged(arriving, at) && getPeriodEnd(arriving.policy, at) === sourceEnd;
   queue.expired = queue.expired.map((slot) => (isCounted(slot.at) ? { ...slot, at: now } : slot));
 
   account.usage = arriving.usage.filter(

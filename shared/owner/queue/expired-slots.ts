@@ -51,6 +51,8 @@ export function takeExpiredSlot({ leases: { queue } }: Account, ticket: string):
   return slot;
 }
 
-/** Returns the index of the log entry that contains the time `chargedAt`, or -1. */
-export const findChargeEntry = ({ usage }: Account, chargedAt: EpochMs): number =>
-  usage.findIndex(({ at, spanMs = 0 }) => at >= chargedAt && at - spanMs <= chargedAt);
+/** Whether the log still has a charge from the time `chargedAt`. Windows that an edit has added date it earlier. */
+export function isLogged({ usage, policy, forgivenUntil }: Account, chargedAt: EpochMs): boolean {
+  const mayBeEarlier = policy.windows !== undefined && chargedAt >= forgivenUntil;
+  return usage.some(({ at, spanMs = 0 }) => at - spanMs <= chargedAt && (at >= chargedAt || mayBeEarlier));
+}

@@ -72,7 +72,8 @@ function recordReached(account: Account, isIncluded: (level: number) => boolean,
  */
 export function inheritWarnings(account: Account, now: EpochMs, ended: readonly WarningRecord[] = []): void {
   if (account.warned.length + ended.length > 0) {
-    const records = [...ended, ...(account.warnedUnder === describePlan(account) ? [] : account.warned)];
+    const isNewPlan = account.warnedUnder !== describePlan(account);
+    const records = [...ended, ...account.warned.filter(({ until }) => isNewPlan && until > now)];
     account.warnedUnder = describePlan(account);
     recordReached(account, (level) => records.some((record) => record.level === level), now);
   }

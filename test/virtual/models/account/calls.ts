@@ -3,6 +3,7 @@ import {
   type Account,
   type Choose,
   createAccount,
+  DEFAULT_PLAN,
   findHolder,
   getBalance,
   getKind,
@@ -189,9 +190,17 @@ function reserve(account: Account, step: CallOf<"reserve">, choose: Choose): Obs
   };
 }
 
+/** Call this before a call that states no plan. An override replaces a limit from code. */
+function dropReplacedLimit(account: Account): void {
+  if (account.plan.isFromCode && account.override !== undefined) {
+    adoptPlan(account, { plan: "free" });
+  }
+}
+
 /** Only the first settlement of a receipt counts. A cost of 0 frees its key. */
 function useReceipt(account: Account, { id, cost }: CallOf<"settle">, choose: Choose): Observation {
   const job = findHolder(account, id)?.jobs[id] as Job;
+  dropReplacedLimit(account);
   renewRecords(account);
   if (job.state === "settled") {
     mayWarn(account, choose);
@@ -294,6 +303,10 @@ function command(account: Account, step: Call, choose: Choose): Observation {
   const { now, rule, bannedUntil } = account;
   const until = "seconds" in step && step.seconds !== "forever" ? now + step.seconds * SECOND : Infinity;
 
+  dropReplacedLimit(account);
+  if (!keepsPlan(account) && getUsed(account) === 0 && hasOtherPlan(account, { plan: "free" }) && choose()) {
+    changeLimit(account, { plan: DEFAULT_PLAN });
+  }
   if (step.kind !== "block") {
     renewRecords(account);
   }

@@ -12,6 +12,7 @@ import {
   isRefundable,
   isSliding,
   listCounted,
+  listJobs,
   listUnits,
   listUnsettled,
   type Unit,
@@ -19,7 +20,7 @@ import {
 import { addUnits, createUnit, removeUnits, sortForRefund, undo } from "./payers.ts";
 import { getWindow, isCalendar, listWindows } from "./periods.ts";
 import { MINUTE } from "./program.ts";
-import { cancel, holdsNoPurchase } from "./reservations.ts";
+import { cancel, holdsNoPurchase, listJobUnits } from "./reservations.ts";
 
 /** Returns the plan's units that count in the same windows as the charge. If that is current, older and then newer ones follow. */
 function listPlanUnits(account: Account, statedAt: number | undefined): Unit[] {
@@ -73,7 +74,7 @@ function listRefundable(account: Account, statedAt: number | undefined): Unit[] 
   const others = units.filter((unit) => unit.payer !== "plan" && !unit.isHeld && isInPeriod(unit));
   const doubled = others.filter((unit) => isSlidingOverage(account, unit)).length;
   const [settledUsage, expiredUsage] = partitionByJob(listPlanUnits(account, statedAt));
-  const all = [...sortForRefund(others), ...settledUsage.slice(doubled), ...expiredUsage];
+  const all = [...sortForRefund(account, others), ...settledUsage.slice(doubled), ...expiredUsage];
 
   const settled = all.filter(({ job }) => job === undefined);
   const reachable = new Set(all);
@@ -87,7 +88,9 @@ function listRefundable(account: Account, statedAt: number | undefined): Unit[] 
     ...settled.filter(({ isReset }) => isReset && chargedAt < account.resetAt),
     ...settled.filter(({ isReset }) => !isReset),
     ...settled.filter(({ isReset }) => isReset && chargedAt >= account.resetAt),
-    ...units.filter((unit) => hasExpiredInPeriod(unit)).reverse(),
+    ...listJobs(account, "expired")
+      .sort((a, b) => b.until - a.until)
+      .flatMap((job) => listJobUnits(account, job).filter(hasExpiredInPeriod).reverse()),
   ];
 }
 

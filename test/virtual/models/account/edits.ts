@@ -40,7 +40,9 @@ function shiftPeriod(account: Account, next: Span): void {
   }
 
   account.topUps = account.topUps.map(() => Math.max(until, end));
-  for (const unit of account.units.filter((one) => one.period.end === period.end)) {
+  for (const unit of units.filter(
+    (one) => one.period.end === period.end && (counted.has(one) || one.isHeld || one.payer === "top-up"),
+  )) {
     unit.period = { start: unit.period.start, end };
     if (unit.payer === "top-up" && canReturn(account, unit)) {
       unit.expiresAt = Math.max(until, end);

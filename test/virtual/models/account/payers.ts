@@ -152,10 +152,12 @@ export function convertTopUps(account: Account): void {
 }
 
 /** Rule 7: sorts units as a refund takes them. */
-export function sortForRefund(units: readonly Unit[]): Unit[] {
+export function sortForRefund(account: Account, units: readonly Unit[]): Unit[] {
+  const counted = new Set(units.length > 0 ? listCounted(account) : []);
   const getRank = (unit: Unit): number =>
-    ["debt", "overage", "credits", "top-up", "plan"].indexOf(isCredit(unit) ? "credits" : unit.payer);
-  return units.toReversed().sort((a, b) => getRank(a) - getRank(b));
+    2 * ["debt", "overage", "credits", "top-up", "plan"].indexOf(isCredit(unit) ? "credits" : unit.payer) +
+    Number(!counted.has(unit));
+  return units.toReversed().sort((a, b) => getRank(a) - getRank(b) || byTime(b.period.end, a.period.end));
 }
 
 /** Rule 3 */
@@ -164,7 +166,7 @@ function payUnpaid(account: Account): void {
   const overage = listUnits(account, "overage").filter(
     (unit) => !unit.isFinal && !isSliding(rule) && now < unit.period.end && contains(period, unit.at),
   );
-  for (const unit of overage.reverse().slice(0, getFreeQuota(account))) {
+  for (const unit of sortForRefund(account, overage).slice(0, getFreeQuota(account))) {
     Object.assign(unit, { payer: "plan", isCleared: false });
   }
 
@@ -184,7 +186,7 @@ function returnPurchases(account: Account): void {
 
     const usage = getPlanUsage(account, period);
     const replaced: Unit[] = [];
-    for (const unit of sortForRefund(purchased).sort((a, b) => byTime(a.limit, b.limit))) {
+    for (const unit of sortForRefund(account, purchased).sort((a, b) => byTime(a.limit, b.limit))) {
       if (usage + replaced.length < unit.limit) {
         replaced.push(unit);
       }

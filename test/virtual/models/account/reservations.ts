@@ -10,8 +10,9 @@ import {
 } from "./account.ts";
 import { createUnit, pay, payOrOwe, rebalance, removeUnits, undo } from "./payers.ts";
 
+/** In the order of payment. */
 export const listJobUnits = ({ units }: Account, { id }: Job): Unit[] =>
-  units.filter(({ job }) => job === id);
+  units.filter(({ job }) => job === id).sort((a, b) => Number(isPurchased(a)) - Number(isPurchased(b)));
 
 export function grant(account: Account, job: Job, cost: number): void {
   account.jobs[job.id] = job;

@@ -34,7 +34,7 @@ export function changeLimit(
 ): void {
   const [limit, window] = [getLimit(account), account.window];
   // A limit from code does not outlast an override.
-  if ("override" in change && account.override !== undefined && account.plan.isFromCode) {
+  if ("override" in change && account.plan.isFromCode) {
     account.plan = DEFAULT_PLAN;
   }
   const { plan, override, rule } = Object.assign(account, change);

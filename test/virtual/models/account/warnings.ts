@@ -107,6 +107,10 @@ function noteRise(account: Account): void {
   }
 }
 
+/** The levels that a purchase has rearmed wait for the remaining quota to fall. */
+const waits = ({ awaitsFall }: Account, { kind }: Level): boolean =>
+  kind === "warn_remaining" && awaitsFall !== undefined;
+
 /** A customer who is already at a level when a plan begins inherits any running record of it. */
 export function inheritRecords(account: Account): void {
   noteRise(account);
@@ -116,7 +120,7 @@ export function inheritRecords(account: Account): void {
       !isPerPurchase(one, getLimit(account)) &&
       listRunning(account, one).some(({ limit, end }) => !isPerPurchase(one, limit) && end > account.now),
   );
-  for (const level of sent.filter((one) => isAt(one, figures))) {
+  for (const level of sent.filter((one) => isAt(one, figures) && !waits(account, one))) {
     record(account, level);
   }
 }
@@ -137,13 +141,12 @@ export function rearm(account: Account): void {
   account.records = account.records.filter((one) => isPerPurchase(one, one.limit) || isAt(one, figures));
 }
 
-/** A set count sends nothing. The levels that a purchase has rearmed still wait for the remaining quota to fall. */
+/** A set count sends nothing. */
 export function recordSilently(account: Account): void {
   const figures = measure(account);
-  const waits = ({ kind }: Level): boolean => kind === "warn_remaining" && account.awaitsFall !== undefined;
   account.awaitsFall = account.awaitsFall === undefined ? undefined : figures.remaining;
   for (const level of LEVELS.filter(
-    (one) => isAt(one, figures) && !waits(one) && !isPerPurchase(one, getLimit(account)),
+    (one) => isAt(one, figures) && !waits(account, one) && !isPerPurchase(one, getLimit(account)),
   )) {
     record(account, level);
   }
