@@ -162,7 +162,14 @@ export function undo(account: Account, isWanted: Filter, cost: number, now: Epoc
       account,
       listPostings(account).map((one) => rests.get(one) ?? one),
     );
-    depositCredits(account, returned, now);
+    // Undone units of a negative balance cancel it. Otherwise expiring credits would pay it, and lasting ones would appear.
+    for (const isLasting of [true, false]) {
+      depositCredits(
+        account,
+        returned.filter(({ until }) => (until === FOREVER) === isLasting),
+        now,
+      );
+    }
   }
   return undone;
 }

@@ -33,10 +33,14 @@ type ExpiredCharge = readonly [slot: ExpiredSlot, prepaid: number, planShare: nu
 
 function listExpiredCharges(account: Account, now: EpochMs): ExpiredCharge[] {
   const byTicket = Map.groupBy(listPostings(account), ({ ticket }) => ticket);
+  // Usage that a move has carried over can end before its period does.
+  let logged = hasPeriods(account) ? sumCosts(account.usage) - sumPostings(account, isCounted) : Infinity;
   return account.leases.queue.expired.map((slot) => {
     const prepaid = sumLots(byTicket.get(slot.ticket) ?? []);
     const counts = isLogged(account, slot.at) && getLastExpiry(account.policy, slot.at) > now;
-    return [slot, prepaid, counts ? slot.cost - prepaid : 0];
+    const planShare = counts ? Math.min(logged, slot.cost - prepaid) : 0;
+    logged -= planShare;
+    return [slot, prepaid, planShare];
   });
 }
 
@@ -85,7 +89,8 @@ function refundExpired(account: Account, { at, cost }: Spending, now: EpochMs): 
   let missing = cost;
   const shrink = ([slot, prepaid, planShare]: ExpiredCharge): ExpiredSlot => {
     const isReached = hasPeriods(account) ? getPeriodEnd(policy, slot.at) === end : end > now;
-    const amount = isReached ? Math.min(missing, prepaid + planShare) : 0;
+    const countsAlike = end > now || sumRemainingMs(policy, slot.at, now) === sumRemainingMs(policy, at, now);
+    const amount = isReached ? Math.min(missing, prepaid + (countsAlike ? planShare : 0)) : 0;
     if (amount > 0) {
       releaseHold(account, slot, amount, now);
     }

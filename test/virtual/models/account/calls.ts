@@ -56,7 +56,8 @@ const KEY_MEMORY_MS = 35 * DAY;
 /** Returns true while the manual promises that the owner knows the plan: after a request in this period. */
 export function keepsPlan(account: Account): boolean {
   const { requestedAt, rule, deployed } = account;
-  return requestedAt !== undefined && isCurrent(account, requestedAt) && getKind(rule) === getKind(deployed);
+  const isRecent = requestedAt !== undefined && isCurrent({ ...account, moved: undefined }, requestedAt);
+  return isRecent && getKind(rule) === getKind(deployed);
 }
 
 function readPlan({ rule, plan }: Account, terms: Terms): Plan {

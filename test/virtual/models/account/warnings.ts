@@ -46,7 +46,7 @@ function measure(account: Account): Figures {
   const quota = getLimit(account);
   const credits = Math.max(0, getBalance(account) + countHeld(account, isCredit));
   if (quota === 0) {
-    const used = Math.max(0, countSpentCredits(account) - account.spentBefore);
+    const used = hasCredits(account) ? Math.max(0, countSpentCredits(account) - account.spentBefore) : 0;
     return {
       used,
       limit: used + getBalance(account) + countHeld(account, isCredit),
@@ -137,7 +137,13 @@ export function renewRecords(account: Account): void {
 
 /** A purchase, an override, a reset or a set count rearms the levels that the customer is now clear of. */
 export function rearm(account: Account): void {
-  const figures = measure(account);
+  // Under a limit of 0, the records of other plans are judged by the period's usage, as a result shows it.
+  const { remaining, ...own } = measure(account);
+  const used = listCounted(account).length;
+  const figures = {
+    remaining,
+    ...(getLimit(account) > 0 ? own : { used, limit: remaining && used + remaining }),
+  };
   account.records = account.records.filter((one) => isPerPurchase(one, one.limit) || isAt(one, figures));
 }
 
