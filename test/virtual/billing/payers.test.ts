@@ -320,10 +320,10 @@ describe("an edit of the rule", () => {
   });
 
   it("forgives no overage in the hours by which the period has become longer", async () => {
-    const { site, limiter, getInvoice } = await start({}, "2027-03-31T10:00Z");
-    await limiter.charge(...ANN, 130);
+    const { site, use } = await start({}, "2027-03-31T10:00Z");
+    await use(90);
     const edited = await edit(site, { time_zone: "America/Chicago" });
-    await edited.peek(...ANN);
+    await edited.charge(...ANN, 40);
 
     await site.advanceTo("2027-04-01T01:00Z");
     await edited.limit(...ANN);
@@ -338,11 +338,13 @@ describe("an edit of the rule", () => {
     await site.advance(MINUTE);
     await reserve({ cost: 20, hold: "30s" });
     await site.advance(HOUR);
+    await use(1);
+    await site.advance(HOUR);
 
     const edited = await edit(site, { limits: LIMITS });
     await edited.refund(...ANN, { cost: 85 });
     await site.advance(HOUR);
-    expect(await edited.usage(...ANN)).toMatchObject({ allowed: 1, refunded: 1, billable: 0 });
+    expect(await edited.usage(...ANN)).toMatchObject({ allowed: 2, refunded: 2, billable: 0 });
   });
 });
 
