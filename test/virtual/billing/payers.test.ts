@@ -322,6 +322,7 @@ describe("an edit of the rule", () => {
   it("forgives no overage in the hours by which the period has become longer", async () => {
     const { site, use } = await start({}, "2027-03-31T10:00Z");
     await use(90);
+    await site.advance(MINUTE);
     const edited = await edit(site, { time_zone: "America/Chicago" });
     await edited.charge(...ANN, 40);
 
