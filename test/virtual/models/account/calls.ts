@@ -249,9 +249,6 @@ function getCallWindow({ rule, window }: Account, terms: Terms): Window {
 
 function adjust(account: Account, step: Adjustment, choose: Choose): Observation {
   const { idempotencyKey: key } = step;
-  if ((step.kind === "topUp" || step.kind === "buy") && isSliding(account.rule)) {
-    return { error: "noPeriods" };
-  }
   if (isRemembered(account, key, choose)) {
     return describeDuplicate(account, step, choose);
   }

@@ -18,7 +18,7 @@ import {
   type Unit,
 } from "./account.ts";
 import { addUnits, createUnit, removeUnits, sortForRefund, undo } from "./payers.ts";
-import { getWindow, isCalendar, listWindows } from "./periods.ts";
+import { getWindow, isCalendar, LENGTHS_MS, listWindows } from "./periods.ts";
 import { MINUTE } from "./program.ts";
 import { cancel, holdsNoPurchase, listJobUnits } from "./reservations.ts";
 
@@ -63,7 +63,7 @@ const partitionByJob = (units: readonly Unit[]): [settled: Unit[], expired: Unit
 ];
 
 /** Returns the units of the charge's period, in the order of rule 7. */
-function listRefundable(account: Account, statedAt: number | undefined): Unit[] {
+function listRefundable(account: Account, statedAt: number | undefined, choose: Choose): Unit[] {
   const { rule, units, now } = account;
   const chargedAt = statedAt ?? now;
   const counted = new Set(isCurrent(account, chargedAt) ? listCounted(account) : []);
@@ -84,13 +84,16 @@ function listRefundable(account: Account, statedAt: number | undefined): Unit[] 
     !unit.isHeld &&
     contains(period, unit.at) &&
     (isPurchased(unit) ? isRefundable(account, unit) : reachable.has(unit));
+  const jobs = listJobs(account, "expired").sort((a, b) => b.until - a.until);
+  const expired = jobs.map((job) => listJobUnits(account, job).filter(hasExpiredInPeriod).reverse());
+  // Those that can no longer be settled count as one.
+  const isOld = jobs.some(({ until }) => now > until + LENGTHS_MS[account.window]);
+  const isTogether = isOld && expired.filter(({ length }) => length > 0).length > 1 && choose();
   return [
     ...settled.filter(({ isReset }) => isReset && chargedAt < account.resetAt),
     ...settled.filter(({ isReset }) => !isReset),
     ...settled.filter(({ isReset }) => isReset && chargedAt >= account.resetAt),
-    ...listJobs(account, "expired")
-      .sort((a, b) => b.until - a.until)
-      .flatMap((job) => listJobUnits(account, job).filter(hasExpiredInPeriod).reverse()),
+    ...(isTogether ? sortForRefund(account, expired.flat()) : expired.flat()),
   ];
 }
 
@@ -109,7 +112,7 @@ function getRefundable(account: Account, chargedAt: number, choose: Choose): num
 }
 
 export function refund(account: Account, cost: number, chargedAt: number | undefined, choose: Choose): void {
-  const refundable = listRefundable(account, chargedAt);
+  const refundable = listRefundable(account, chargedAt, choose);
   const isFound = ({ foundUntil = Infinity }: Unit): boolean => account.now < foundUntil;
   const units = (refundable.every(isFound) || choose() ? refundable : refundable.filter(isFound)).slice(
     0,

@@ -174,7 +174,7 @@ function changeCounter(account: Account, home: Account): void {
  * The first call after a deployment takes the account to the new rule. If that counts differently, the counter starts from 0. After an
  * undone edit, the earlier one may return.
  */
-export function move(account: Account, choose: Choose): void {
+export function move(account: Account, statesAnchor: boolean, choose: Choose): void {
   const { rule, deployed, now, deployedAt = now } = account;
   if (now > deployedAt + LENGTHS_MS[rule.window]) {
     for (const unit of account.units.filter((one) => !isCredit(one))) {
@@ -185,19 +185,22 @@ export function move(account: Account, choose: Choose): void {
 
   if (getKind(rule) !== getKind(deployed)) {
     const earlier = findLeft(account, deployed);
-    const hasAnchor = isCalendar(rule) && isCalendar(deployed);
-    const arrived = hasAnchor ? keepLocalTime(rule, { ...deployed, origin: rule.origin }) : deployed;
+    const takesAnchor = !statesAnchor && isCalendar(rule) && isCalendar(deployed);
+    const arrived = takesAnchor ? keepLocalTime(rule, { ...deployed, origin: rule.origin }) : deployed;
     changeCounter(account, earlier !== undefined && choose() ? earlier : createAccount(arrived, now));
   }
   keepCounter(account, deployed);
 }
 
 /** A reservation is settled under the rule that has granted it, with the plan that the customer had there. */
-export function returnToGrant(account: Account, id: number): void {
+export function returnToGrant(account: Account, id: number, choose: Choose): void {
   const holder = findHolder(account, id) as Account;
   const { rule } = holder.jobs[id] as Job;
   const isHome = getKind(rule) === getKind(account.rule);
-  const home = holder !== account ? holder : isHome ? undefined : findLeft(account, rule);
+  // An erasure may leave an empty account at the earlier address.
+  const findEarlier = () =>
+    findLeft(account, rule) ?? (choose() ? createAccount(rule, account.now) : undefined);
+  const home = holder !== account ? holder : isHome ? undefined : findEarlier();
   if (home !== undefined) {
     account.plan = account.plan.isFromCode ? account.plan : home.plan;
     changeCounter(account, home);

@@ -15,6 +15,7 @@ import {
   createAccount,
   findHolder,
   getInvoice,
+  isSliding,
   listCounted,
   type Rule,
 } from "./account.ts";
@@ -148,6 +149,10 @@ export class Model {
       return { result: false };
     }
 
+    if ((step.kind === "topUp" || step.kind === "buy") && isSliding(account.deployed)) {
+      return { error: "noPeriods" };
+    }
+
     // A request that an isolate rejects from memory may not move the account.
     if (account.deployedAt !== undefined && (step.kind === "limit" || step.kind === "burst") && choose()) {
       const result = this.#call(structuredClone(account), step, choose);
@@ -161,9 +166,9 @@ export class Model {
   #call(account: Account, step: Call, choose: Choose): Observation {
     mayForgetPurchase(account, choose);
     if (step.kind === "settle") {
-      returnToGrant(account, step.id);
+      returnToGrant(account, step.id, choose);
     } else {
-      move(account, choose);
+      move(account, "anchor" in step, choose);
     }
     noteAnchor(account, "anchor" in step);
     return { isFallback: undefined, ...call(account, step, choose) };

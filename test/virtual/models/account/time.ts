@@ -10,6 +10,7 @@ import {
   listUnits,
   listUnsettled,
 } from "./account.ts";
+import { followAnchor } from "./edits.ts";
 import { addUnits, convertTopUps, rebalance, removeUnits } from "./payers.ts";
 import { LENGTHS_MS } from "./periods.ts";
 import { endHold } from "./reservations.ts";
@@ -65,6 +66,13 @@ function startPeriod(account: Account): void {
   const { rule, window, now, period } = account;
   account.previous = period;
   account.period = { start: now, end: findPeriod(rule, window, now).end };
+
+  // Moved usage does not keep a new anchor waiting.
+  const { moved } = account;
+  if (moved !== undefined && listCounted(account).length === 0) {
+    followAnchor(account, true);
+    account.moved = moved;
+  }
   addUnits(account, account.moved?.amount ?? 0, { isSet: true });
   for (const unit of listUnits(account, "top-up")) {
     unit.expiresAt = 0;
