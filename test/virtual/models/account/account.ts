@@ -117,6 +117,8 @@ export interface Account {
   calledAt: number;
   resetAt: number;
   expiredAt: number;
+  /** The invoice at the latest call. What time has changed since may not be recorded yet. */
+  invoice?: Record<string, number>;
   lastCost: number;
   lastPurchase: number;
   /** The units that credits had paid by the last purchase of credits. */
@@ -203,7 +205,9 @@ export const getBalance = (account: Account): number =>
 
 /** Returns true if a time is in the current period, or still in a sliding window. */
 export const isCurrent = ({ rule, window, period, moved, now }: Account, at: number): boolean =>
-  isSliding(rule) ? now < at + LENGTHS_MS[window] : contains(period, at) || at >= (moved?.since ?? Infinity);
+  isSliding(rule)
+    ? now < at + LENGTHS_MS[window]
+    : contains(period, at) || at >= (moved?.amount ? moved.since : Infinity);
 
 /** Rule 7: a refund reaches back 90 days. */
 export const isRefundable = ({ now }: Account, { period }: Unit): boolean => now < period.end + 90 * DAY;

@@ -116,6 +116,9 @@ export class Model {
     const outcomes = this.#candidates.flatMap((candidate) =>
       explore(candidate, (account, choose) => {
         const result = this.#apply(account, step, choose);
+        if (step.kind !== "deploy") {
+          account.invoice = getInvoice(account);
+        }
         for (const one of [account, ...account.left]) {
           advance(one, until, choose);
         }
@@ -134,7 +137,9 @@ export class Model {
 
   /** Returns the invoice of the whole program. */
   getInvoice(seen: Observation): Observation {
-    const outcomes = this.#candidates.map((account) => ({ account, expected: getInvoice(account) }));
+    const outcomes = this.#candidates.flatMap((account) =>
+      [getInvoice(account), account.invoice ?? []].flat().map((expected) => ({ account, expected })),
+    );
     return (keepClosest(outcomes, seen)[0] as Outcome).expected;
   }
 
