@@ -50,13 +50,13 @@ export const BILLING_MUTANTS: readonly Mutant[] = [
   {
     name: "the owner grants a top-up twice over",
     seed: 2,
-    edits: [edit("owner/billing/quota.ts", "limit: total,", "limit: total + topUp,")],
+    edits: [edit("owner/billing/quota.ts", "limit: total }", "limit: total + purchased }")],
     caughtBy: ["own-limit"],
     ...NO_FAULTS,
   },
   {
     name: "the owner reports a top-up but does not grant it",
-    edits: [edit("owner/billing/quota.ts", "limit: total,", "limit: quota.limit,")],
+    edits: [edit("owner/billing/quota.ts", "limit: total }", "limit: quota.limit }")],
     caughtBy: ["limit-no-false-rejections"],
     ...NO_FAULTS,
   },

@@ -37,7 +37,11 @@ export const CREDIT_MUTANTS: readonly Mutant[] = [
     2,
     editBilling("quota", "Math.max(0, free - overage) + left", "free - overage + left"),
   ),
-  createMutant("credits cannot be spent under a limit of 0", 1, editBilling("quota", "none: false,", "")),
+  createMutant(
+    "credits cannot be spent under a limit of 0",
+    1,
+    editBilling("quota", "none: false, limit", "limit"),
+  ),
   createMutant(
     "the row lacks the credits",
     3,
@@ -64,8 +68,8 @@ export const CREDIT_MUTANTS: readonly Mutant[] = [
     1,
     edit(
       "owner/commands/adjustments.ts",
-      "applyRefund(account, amount, now, adjustment)",
-      "applyRefund(account, amount, now)",
+      "applyRefund(account, adjustment, now)",
+      "applyRefund(account, { ...adjustment, chargedAt: undefined }, now)",
     ),
   ),
   createMutant(

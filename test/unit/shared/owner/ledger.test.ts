@@ -57,7 +57,7 @@ describe("an invariant", () => {
 
   it.each<[string, (ledger: Ledger) => object]>([
     ["amounts", (ledger) => ({ ledger: post(ledger, { amount: -1 }) })],
-    ["top-up", (ledger) => ({ ledger: post(ledger, { source: "top-up" }) })],
+    ["top-up", (ledger) => ({ ledger: post(ledger, { source: "top-up", until: undefined }) })],
     ["balance", () => ({ credits: { lots: [{ amount: 1, until: at(MINUTE) }], owed: 1 } })],
     ["counter", (ledger) => ({ ledger: post(ledger, { amount: 16 }) })],
     ["debt", () => ({ usage: [15, 1].map((cost, period) => ({ at: at(period * MINUTE), cost })) })],
@@ -73,7 +73,7 @@ describe("an invariant", () => {
   it("throws by default, and otherwise lets the step go on", () => {
     const owner = createCustomer();
     const { account } = owner;
-    account.ledger = post(account.ledger as Ledger, { source: "top-up" });
+    account.ledger = post(account.ledger as Ledger, { source: "top-up", until: undefined });
     const row = encodeRow(account, at(0));
     expect(() => owner.command(charge(1))).toThrow("broken invariant: top-up under login");
 
