@@ -23,7 +23,6 @@ type StayingField =
   | "pluginData"
   | "unrecorded"
   | "unrecordedCost"
-  | "endedTopUp"
   | "samples"
   | "waiting"
   | "announced"
@@ -58,10 +57,10 @@ const FATES = {
   manualBan: "merged",
   override: "merged",
   lastRequest: "merged",
-  topUp: "merged",
-  overage: "merged",
+  ledger: "merged",
   credits: "merged",
   warned: "merged",
+  warnedUnder: "merged",
   purchase: "merged",
   transfers: "merged",
   idempotency: "merged",

@@ -9,29 +9,38 @@ const createMutant = (name: string, seed: number, change: Edit, faults: Mutant["
   caughtBy: ["credits"],
   limits: "credits",
 });
-const editCredits = (from: string, to: string): Edit => edit("owner/credits/credits.ts", from, to);
+const editBilling = (file: string, from: string, to: string): Edit =>
+  edit(`owner/billing/${file}.ts`, from, to);
 
 export const CREDIT_MUTANTS: readonly Mutant[] = [
   createMutant(
     "credits end with the period",
     3,
-    editCredits("({ until }) => until > now)", "({ until }) => until > now && end > now)"),
+    editBilling("periods", "({ until }) => until > now)", "({ until }) => until > now && end > now)"),
   ),
-  createMutant("credits never expire", 3, editCredits("({ until }) => until > now)", "() => true)")),
+  createMutant(
+    "credits never expire",
+    3,
+    editBilling("periods", "({ until }) => until > now)", "() => true)"),
+  ),
   createMutant(
     "credits are spent before the period's own quota",
     3,
-    editCredits("cost - Math.max(0, period.limit - getOwnUsage(account, period));", "cost;"),
+    editBilling(
+      "payments",
+      "Math.min(cost, getFreeQuota(account, period, limit))",
+      "account.credits?.lots.length ? 0 : cost",
+    ),
   ),
   createMutant(
     "credits pay for usage before a downgrade",
     2,
-    editCredits(" + Math.max(0, getOwnUsage(account, getCurrentPeriod(credits)) - ownLimit)", ""),
+    editBilling("quota", "Math.max(0, free - overage) + left", "free - overage + left"),
   ),
   createMutant(
     "credits cannot be spent under a limit of 0",
     1,
-    edit("owner/quota/total-quota.ts", "none: false,", ""),
+    editBilling("quota", "none: false, limit", "limit"),
   ),
   createMutant(
     "the row lacks the credits",
@@ -40,70 +49,54 @@ export const CREDIT_MUTANTS: readonly Mutant[] = [
     ["sleep"],
   ),
   createMutant(
-    "a grant costs no credits until it is reported",
+    "a grant costs no credits",
     1,
-    editCredits(
-      "const lastUsableAt =",
-      "for (const { at, cost } of record.charges) if (contains(period, at)) granted -= cost; const lastUsableAt =",
-    ),
+    edit("owner/leases/grant-charges.ts", "hasPurchases(account) &&", "now < 0 &&"),
   ),
   createMutant(
-    "a lease is not revoked while credits are spent",
-    12,
-    editCredits("({ leased, returnable }) => leased > 0 && returnable > 0", "() => false"),
-  ),
-  createMutant(
-    "a lease from before a downgrade returns credits",
+    "a lease from before a downgrade spends credits",
     2,
-    editCredits("-cost - aboveLimit", "-cost"),
+    edit("owner/leases/usage-report.ts", "previous?.planLimit ?? 0", "0"),
   ),
   createMutant(
     "spent credits that are taken back are not owed",
     1,
-    edit("owner/credits/balance.ts", "owed: owed + amount - sumLots(taken)", "owed"),
+    edit("owner/billing/balance.ts", "owed: owed + amount - sumLots(taken)", "owed"),
   ),
   createMutant(
     "a refund ignores the time of its charge",
     1,
     edit(
       "owner/commands/adjustments.ts",
-      "applyRefund(account, amount, now, adjustment)",
-      "applyRefund(account, amount, now)",
+      "applyRefund(account, adjustment, now)",
+      "applyRefund(account, { ...adjustment, chargedAt: undefined }, now)",
     ),
   ),
   createMutant(
     "a reservation holds no credits",
     1,
-    edit(
-      "owner/credits/reservations.ts",
-      "period !== undefined && price > 0",
-      "period !== undefined && price < 0",
-    ),
+    editBilling("reservations", "  pay(account, { at: heldAt, cost }, now, { ticket });", ""),
   ),
   createMutant(
     "a reservation takes the quota of the next period",
     29,
-    editCredits(" + getEarlierShares(account)", ""),
+    editBilling("quota", "const isDated = hasPurchases(account);", "const isDated = false;"),
   ),
   createMutant(
     "credits pay for own quota that a reservation releases",
     1,
-    edit(
-      "owner/credits/reservations.ts",
-      "if (amount <= 0) {\n    return;",
-      "if (account.key) {\n    return;",
-    ),
+    editBilling("payments", "one.limit > 0 &&", "one.limit < 0 &&"),
   ),
   createMutant(
     "a refund returns no credits",
     1,
-    editCredits("refunded, creditsMax, now", "refunded, 0, now"),
+    editBilling("refunds", "isInPeriod(one) && isWanted(one)", "isInPeriod(one) && !one.until"),
   ),
   createMutant(
     "a refund returns credits that have expired",
     1,
     edit(
-      "owner/credits/balance.ts",
+      "owner/billing/balance.ts",
       "added.filter(({ until }) => until > now)",
       "added.map((lot) => (lot.until > now ? lot : { ...lot, until: (2 * now) as EpochMs }))",
     ),

@@ -169,3 +169,212 @@ describe("overage", () => {
     },
   );
 });
+
+it("credits that were spent on an earlier day do not renew today's quota of a daily plan", async () => {
+  const { site, buy, use, peek } = await start({ limits: LIMITS });
+  await buy(10, PREPAID);
+  await use(10, PREPAID);
+  await site.advance(2 * DAY);
+  await use(10, PRO);
+  expect(await peek(DAILY)).toMatchObject({ remaining: 0, used: 10 });
+});
+
+describe("an expired reservation", () => {
+  it("is refunded last, and lowers no invoice", async () => {
+    const { site, limiter, reserve, use, getInvoice } = await start();
+    await use(20);
+    await reserve({ cost: 50, hold: "30s" });
+    await site.advance(MINUTE);
+
+    expect(await limiter.refund(...ANN, { cost: 60 })).toMatchObject({ used: 10 });
+    expect(await getInvoice()).toMatchObject({ allowed: 20, refunded: 20, billable: 0 });
+  });
+
+  it("that a refund has undone still counts its late settlement, also after a restart", async () => {
+    const { site, limiter, reserve, peek } = await start();
+    const receipt = await reserve({ cost: 50, hold: "30s" });
+    await site.advance(MINUTE);
+    await limiter.refund(...ANN, { cost: 50 });
+    site.resetObjects("owner");
+
+    await limiter.settle(receipt, 30);
+    expect(await peek()).toMatchObject({ used: 30 });
+  });
+});
+
+it("a reservation holds a top-up, which pays for it after the end of the period", async () => {
+  const { site, limiter, reserve, use, peek } = await start({}, "2027-03-31T23:50Z");
+  await limiter.topUp(...ANN, 50);
+  await use(100);
+  const receipt = await reserve({ cost: 50, hold: "1h" });
+  await site.advance(20 * MINUTE);
+  expect(await peek()).toMatchObject({ remaining: 100 });
+
+  await limiter.settle(receipt, 40);
+  expect(await peek()).toMatchObject({ remaining: 100 });
+  expect(await limiter.usage(...ANN)).toMatchObject({ allowed: 40, prepaid: 40, billable: 0 });
+});
+
+it("a refund of an earlier period's top-up returns nothing, and leaves the bill as it was", async () => {
+  const { site, limiter, use } = await start({}, "2027-03-31T23:00Z");
+  await limiter.topUp(...ANN, 50);
+  await use(150);
+  const chargedAt = site.now;
+  await site.advance(DAY);
+
+  expect(await limiter.refund(...ANN, { cost: 50, chargedAt })).toMatchObject({ remaining: 100 });
+  expect(await limiter.usage(...ANN)).toMatchObject({ refunded: 50, prepaid: -50, billable: 0 });
+});
+
+it.each([
+  ["in the same period", 5 * MINUTE],
+  ["in the next period", 20 * MINUTE],
+])("credits that have stood in for reserved quota return if it is cancelled %s", async (_, ms) => {
+  const { site, limiter, reserve, buy, use, peek } = await start({}, "2027-03-31T23:50Z");
+  await buy(200);
+  const receipt = await reserve({ cost: 80, hold: "1h" });
+  await use(130);
+  await site.advance(ms);
+
+  await limiter.settle(receipt, 0);
+  expect(await peek()).toMatchObject({ credits: 170 });
+});
+
+it("a lost lease blocks its quota until the period ends, but spends no credits", async () => {
+  const { site, buy, use, peek, getInvoice } = await start({ limit: 10_000 });
+  await buy(500);
+  const isolate = site.startIsolate("CDG");
+  await send(site, isolate, 30);
+  isolate.evict();
+  await site.advance(HOUR);
+
+  // A request for everything makes the owner give up on the lease.
+  await use(10_500);
+  const { remaining, used } = await peek();
+  expect(used).toBeGreaterThan(30);
+  expect(await use(remaining)).toMatchObject({ success: true });
+  const { credits = 0 } = await peek();
+  expect(credits).toBeGreaterThan(0);
+  expect(await getInvoice()).toMatchObject({ prepaid: 500 - credits });
+
+  await site.advance(31 * DAY);
+  expect(await peek()).toMatchObject({ credits, remaining: 10_000 + credits });
+});
+
+it("a suspension leaves a daily plan its window and its top-up", async () => {
+  const { limiter, use, peek } = await start({ limits: LIMITS });
+  await limiter.topUp(...ANN, 5, DAILY);
+  await use(12, DAILY);
+  await limiter.override(...ANN, 0, "1h");
+  expect(await use(1, DAILY)).toMatchObject({ success: false });
+
+  await limiter.removeOverride(...ANN);
+  expect(await peek(DAILY)).toMatchObject({ limit: 15, used: 12 });
+  expect((await peek(DAILY)).credits).toBeUndefined();
+});
+
+describe("the refund of a settlement from an earlier day", () => {
+  it.each([
+    ["cancels its debt", 0],
+    ["returns the credits that have paid its debt", 50],
+  ])("%s", async (_, bought) => {
+    const { site, limiter, buy, runJob, peek, getInvoice } = await start({ limits: LIMITS });
+    await runJob(150, DAILY);
+    const chargedAt = site.now;
+    await site.advance(DAY);
+    await buy(bought + 1, DAILY);
+
+    await limiter.refund(...ANN, { cost: 150, chargedAt });
+    expect(await peek(DAILY)).toMatchObject({ used: 10, credits: bought + 1 });
+    expect(await getInvoice()).toMatchObject({ prepaid: 0, billable: 0 });
+  });
+});
+
+describe("an edit of the rule", () => {
+  const api = { match: false, limit: 100, window: "month", usage: true } as const;
+  async function edit(site: Awaited<ReturnType<typeof start>>["site"], fields: object) {
+    await site.redeploy({ rules: { api: { ...api, ...fields } } });
+    return site.startIsolate().limiter;
+  }
+
+  it("takes no credits for a top-up that a reservation holds", async () => {
+    const { site, limiter, buy, reserve } = await start();
+    await buy(300);
+    await limiter.topUp(...ANN, 50);
+    await reserve({ cost: 120, hold: "1h" });
+
+    const edited = await edit(site, { window: "week" });
+    expect(await edited.peek(...ANN)).toMatchObject({ credits: 330 });
+  });
+
+  it("does not extend a top-up through the next period", async () => {
+    const { site, limiter } = await start({}, "2027-03-31T10:00Z");
+    await limiter.topUp(...ANN, 50);
+    const edited = await edit(site, { time_zone: "Asia/Tokyo" });
+    await edited.limit(...ANN);
+
+    await site.advanceTo("2027-03-31T20:00Z");
+    expect(await edited.limit(...ANN)).toMatchObject({ limit: 150 });
+    await site.advanceTo("2027-04-02");
+    expect(await edited.peek(...ANN)).toMatchObject({ limit: 100, used: 1 });
+  });
+
+  it("forgives no overage in the hours by which the period has become longer", async () => {
+    const { site, use } = await start({}, "2027-03-31T10:00Z");
+    await use(90);
+    await site.advance(MINUTE);
+    const edited = await edit(site, { time_zone: "America/Chicago" });
+    await edited.charge(...ANN, 40);
+
+    await site.advanceTo("2027-04-01T01:00Z");
+    await edited.limit(...ANN);
+    await site.advance(HOUR);
+    const range = { from: "2027-03-31", to: "2027-04-02" };
+    expect(await edited.usage(...ANN, range)).toMatchObject({ allowed: 131, overage: 30 });
+  });
+
+  it("that adds a plan's window keeps an expired reservation off the invoice", async () => {
+    const { site, use, reserve } = await start();
+    await use(1);
+    await site.advance(MINUTE);
+    await reserve({ cost: 20, hold: "30s" });
+    await site.advance(HOUR);
+    await use(1);
+    await site.advance(HOUR);
+
+    const edited = await edit(site, { limits: LIMITS });
+    await edited.refund(...ANN, { cost: 85 });
+    await site.advance(HOUR);
+    expect(await edited.usage(...ANN)).toMatchObject({ allowed: 2, refunded: 2, billable: 0 });
+  });
+});
+
+describe("under a sliding window", () => {
+  const SLIDING = { window: "7d", algorithm: "sliding-window", limits: { prepaid: 0 } };
+
+  it("a refund undoes the overage of a charge whose time the caller has taken before the call", async () => {
+    const { site, limiter } = await start(SLIDING);
+    const chargedAt = site.now;
+    await limiter.charge(...ANN, 130);
+    await limiter.refund(...ANN, { cost: 130, chargedAt });
+    await site.advance(HOUR);
+    expect(await limiter.usage(...ANN)).toMatchObject({ refunded: 130, overage: 0, billable: 0 });
+  });
+
+  it("a refund reaches an expired reservation that is newer than its charge", async () => {
+    const { site, limiter, use, reserve } = await start(SLIDING);
+    await use(85);
+    await reserve({ cost: 10, hold: "30s" });
+    await site.advance(MINUTE);
+    expect(await limiter.refund(...ANN, { cost: 130 })).toMatchObject({ used: 0 });
+  });
+
+  it("a settlement during a suspension counts for one window", async () => {
+    const { site, limiter, reserve, peek } = await start(SLIDING);
+    const receipt = await reserve({ cost: 10 });
+    await limiter.override(...ANN, 0, "1h");
+    await limiter.settle(receipt, 70);
+    await site.advance(8 * DAY);
+    expect(await peek()).toMatchObject({ remaining: 100 });
+  });
+});

@@ -1,6 +1,7 @@
 /** Finds all credits in the owners' storage. Unlike an export, this depends on no list, and wakes no object. */
 import { FOREVER } from "../../../../shared/forever.ts";
-import { listHeldCredits } from "../../../../shared/owner/credits/holds.ts";
+import { listPostings } from "../../../../shared/owner/billing/ledger.ts";
+import { listHeldCredits } from "../../../../shared/owner/billing/quota.ts";
 import { expireOverdue } from "../../../../shared/owner/quota/charges.ts";
 import { decodeRow } from "../../../../shared/owner/row.ts";
 import type { Lots } from "../../../../shared/protocol/credits.ts";
@@ -33,6 +34,8 @@ export function readHoldings({ site }: Shop): Holdings {
       .flatMap(({ lots, owed }) => [...lots, { amount: -owed, until: FOREVER }])
       .filter(({ until }) => until > now),
     held: accounts.flatMap(listHeldCredits),
-    paid: credits.flatMap(({ periods }) => periods.flatMap(({ paid }) => paid)),
+    paid: accounts
+      .flatMap(listPostings)
+      .flatMap(({ amount, until, state }) => (until && state !== "held" ? { amount, until } : [])),
   };
 }

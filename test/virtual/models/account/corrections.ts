@@ -1,0 +1,191 @@
+/** Rules 7 and 9: refunds, resets and set counts. */
+import {
+  type Account,
+  type Choose,
+  canReturn,
+  contains,
+  countUsableTopUps,
+  findPeriod,
+  getLimit,
+  isCurrent,
+  isPurchased,
+  isRefundable,
+  isSliding,
+  listCounted,
+  listJobs,
+  listUnits,
+  listUnsettled,
+  type Unit,
+} from "./account.ts";
+import { addUnits, createUnit, removeUnits, sortForRefund, undo } from "./payers.ts";
+import { getWindow, isCalendar, LENGTHS_MS, listWindows } from "./periods.ts";
+import { MINUTE } from "./program.ts";
+import { cancel, holdsNoPurchase, listJobUnits } from "./reservations.ts";
+
+/** Returns the plan's units that count in the same windows as the charge. If that is current, older and then newer ones follow. */
+function listPlanUnits(account: Account, statedAt: number | undefined): Unit[] {
+  const { rule, now } = account;
+  const chargedAt = statedAt ?? now;
+  const isOwnPeriod = isCurrent(account, chargedAt);
+  const units = (isOwnPeriod ? listCounted(account) : account.units)
+    .filter(({ payer, isHeld, isCleared }) => payer === "plan" && !isHeld && !isCleared)
+    .reverse();
+  const sortByDistance = (): Unit[] =>
+    units.sort((a, b) => Math.abs(a.at - chargedAt) - Math.abs(b.at - chargedAt));
+  if (statedAt === undefined && !rule.plans) {
+    return units.sort((a, b) => b.at - a.at);
+  }
+  if (!rule.plans) {
+    return isOwnPeriod ? sortByDistance() : [];
+  }
+
+  const listRunning = (at: number): string =>
+    listWindows(rule)
+      .filter((one) => now < findPeriod(rule, one, at).end)
+      .join();
+  const own = listRunning(chargedAt);
+  const times = [...new Set(units.map(({ at }) => at))];
+  const alike = new Set(times.filter((at) => own !== "" && listRunning(at) === own));
+  const others = isOwnPeriod ? sortByDistance().filter(({ at }) => !alike.has(at)) : [];
+  return [
+    ...units.filter(({ at }) => alike.has(at)),
+    ...others.filter(({ at }) => at < chargedAt),
+    ...others.filter(({ at }) => at >= chargedAt),
+  ];
+}
+
+const isSlidingOverage = ({ rule }: Account, { payer, isFinal }: Unit): boolean =>
+  isSliding(rule) && payer === "overage" && !isFinal;
+
+const partitionByJob = (units: readonly Unit[]): [settled: Unit[], expired: Unit[]] => [
+  units.filter(({ job }) => job === undefined),
+  units.filter(({ job }) => job !== undefined),
+];
+
+/** Returns the units of the charge's period, in the order of rule 7. */
+function listRefundable(account: Account, statedAt: number | undefined, choose: Choose): Unit[] {
+  const { rule, units, now } = account;
+  const chargedAt = statedAt ?? now;
+  const counted = new Set(isCurrent(account, chargedAt) ? listCounted(account) : []);
+  const isInPeriod = (unit: Unit): boolean =>
+    counted.has(unit) ||
+    unit.payer === "debt" ||
+    (contains(unit.period, chargedAt) && isRefundable(account, unit));
+  const others = units.filter((unit) => unit.payer !== "plan" && !unit.isHeld && isInPeriod(unit));
+  const doubled = others.filter((unit) => isSlidingOverage(account, unit)).length;
+  const [settledUsage, expiredUsage] = partitionByJob(listPlanUnits(account, statedAt));
+  const all = [...sortForRefund(account, others), ...settledUsage.slice(doubled), ...expiredUsage];
+
+  const settled = all.filter(({ job }) => job === undefined);
+  const reachable = new Set(all);
+  const period = findPeriod(rule, account.window, isCurrent(account, chargedAt) ? now : chargedAt);
+  const hasExpiredInPeriod = (unit: Unit): boolean =>
+    unit.job !== undefined &&
+    !unit.isHeld &&
+    contains(period, unit.at) &&
+    (isPurchased(unit) ? isRefundable(account, unit) : reachable.has(unit));
+  const jobs = listJobs(account, "expired").sort((a, b) => b.until - a.until);
+  const expired = jobs.map((job) => listJobUnits(account, job).filter(hasExpiredInPeriod).reverse());
+  // Those that can no longer be settled count as one.
+  const isOld = jobs.some(({ until }) => now > until + LENGTHS_MS[account.window]);
+  const isTogether = isOld && expired.filter(({ length }) => length > 0).length > 1 && choose();
+  return [
+    ...settled.filter(({ isReset }) => isReset && chargedAt < account.resetAt),
+    ...settled.filter(({ isReset }) => !isReset),
+    ...settled.filter(({ isReset }) => isReset && chargedAt >= account.resetAt),
+    ...(isTogether ? sortForRefund(account, expired.flat()) : expired.flat()),
+  ];
+}
+
+/** Returns what the usage records have for the period of a charge, less its refunds. */
+function getRefundable(account: Account, chargedAt: number, choose: Choose): number {
+  const { deployed: rule, usage, now, resetAt } = account;
+  // A step of the previous minute is 59 s old, plus the latency.
+  if (now - chargedAt < MINUTE && !choose()) {
+    return isCurrent(account, chargedAt) && chargedAt > resetAt ? 0 : Infinity;
+  }
+
+  const period = isCalendar(rule)
+    ? findPeriod(rule, rule.window === "forever" ? "month" : rule.window, chargedAt)
+    : getWindow({ window: "month" }, undefined, chargedAt);
+  return usage.reduce((sum, { at, cost }) => (contains(period, at) ? sum + cost : sum), 0);
+}
+
+export function refund(account: Account, cost: number, chargedAt: number | undefined, choose: Choose): void {
+  const refundable = listRefundable(account, chargedAt, choose);
+  const isFound = ({ foundUntil = Infinity }: Unit): boolean => account.now < foundUntil;
+  const units = (refundable.every(isFound) || choose() ? refundable : refundable.filter(isFound)).slice(
+    0,
+    cost,
+  );
+  const counted = new Set(listCounted(account));
+  const settled = units.filter(({ job }) => job === undefined);
+  const undone = settled.filter((unit) => unit.payer !== "plan" || counted.has(unit)).length;
+  undo(account, units);
+
+  // Rule 7: the counter of a period that has ended stays, so no purchase returns in it.
+  const late = settled.filter((unit) => unit.payer === "plan" && contains(account.previous, unit.at));
+  account.units.push(...late.map((unit) => ({ ...unit, isCleared: true, isRefundedLate: true })));
+
+  // Under a sliding window, the counter also has the usage that was overage.
+  const overage = units.filter((unit) => isSlidingOverage(account, unit));
+  const [usage] = partitionByJob(listPlanUnits(account, chargedAt));
+  removeUnits(account, usage.slice(0, overage.length));
+
+  // With the time of its charge, a refund is on the invoice even if it undoes nothing. Expired reservations never are.
+  const recorded = chargedAt === undefined ? 0 : getRefundable(account, chargedAt, choose);
+  const refunded = Math.min(cost - (units.length - settled.length), Math.max(undone, recorded));
+  account.usage.push({ at: chargedAt ?? account.now, cost: -refunded });
+
+  if (account.moved !== undefined) {
+    account.moved.amount = Math.min(account.moved.amount, listCounted(account).length);
+  }
+}
+
+/** Rule 9: empties the counter, forgives a debt and restores the spent top-ups. */
+function clearCounter(account: Account): void {
+  removeUnits(account, listUnits(account, "debt"));
+  account.moved &&= { ...account.moved, amount: 0 };
+  account.setCount = undefined;
+  account.resetAt = account.now;
+
+  for (const unit of account.units.filter(({ isHeld }) => !isHeld)) {
+    if (unit.payer === "top-up" && canReturn(account, unit)) {
+      account.topUps.push(unit.expiresAt as number);
+      unit.expiresAt = 0;
+    }
+    if (unit.payer !== "plan") {
+      Object.assign(unit, { isCleared: true, isFinal: true, isReset: true });
+    } else {
+      unit.isCleared = true;
+    }
+  }
+}
+
+export function reset(account: Account): void {
+  for (const job of listUnsettled(account).filter((one) => holdsNoPurchase(account, one))) {
+    cancel(account, job);
+  }
+  clearCounter(account);
+}
+
+/** @param hasOtherPlan true if the call is not one for the plan with "forever" */
+export function setCount(account: Account, count: number, hasOtherPlan: boolean): void {
+  const keepsForever = listWindows(account.rule).includes("forever") && hasOtherPlan;
+  const lifetime = listUnits(account, "plan").filter(({ isHeld, isCleared }) => !isHeld && !isCleared);
+  clearCounter(account);
+  addUnits(account, keepsForever ? Math.max(0, lifetime.length - count) : 0, {
+    at: 0,
+    isSet: true,
+    isKept: true,
+  });
+  account.setCount = { amount: count, at: account.now };
+
+  const excess = Math.max(0, count - getLimit(account));
+  const topUps = account.topUps.splice(0, Math.min(excess, countUsableTopUps(account)));
+  const fields = { isSet: true };
+  addUnits(account, count - topUps.length, fields);
+  account.units.push(
+    ...topUps.map((expiresAt) => createUnit(account, { ...fields, payer: "top-up", expiresAt })),
+  );
+}
