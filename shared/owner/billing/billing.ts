@@ -12,7 +12,7 @@ import { joinPostings } from "./joining.ts";
 
 export * from "./balance.ts";
 export { getDebt, takeDebt } from "./debt.ts";
-export { changeLog, isCounted, isPurchase, sumPostings } from "./ledger.ts";
+export { changeLog, getPeriod, isCounted, isPurchase, sumPostings } from "./ledger.ts";
 export * from "./moves.ts";
 export { addRollingOverage, type PaymentTerms, payCost, settleUp } from "./payments.ts";
 export * from "./periods.ts";

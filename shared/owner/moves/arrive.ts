@@ -14,7 +14,14 @@ import { hashVersion } from "../../rules/ids/rule-versions.ts";
 import { sumCosts } from "../../spending.ts";
 import { type EpochMs, later } from "../../time.ts";
 import { type Account, getParcel, type WarningRecord } from "../account.ts";
-import { convertTopUp, getDebt, hasPurchases, listHeldCredits, mergeLedgers } from "../billing/billing.ts";
+import {
+  convertTopUp,
+  getDebt,
+  getPeriod,
+  hasPurchases,
+  listHeldCredits,
+  mergeLedgers,
+} from "../billing/billing.ts";
 import { isLogged } from "../queue/expired-slots.ts";
 import { getAlgorithm } from "../quota/algorithms.ts";
 import { noteAnchor } from "../quota/anchor.ts";
@@ -279,10 +286,11 @@ function shiftUsage(account: Account, arriving: Account, sourceEnd: EpochMs, now
 
   // A top-up lasts at least until this account's period ends.
   const { carried, ledger } = arriving;
-  const until = carried && carried.amount + carried.topUp > 0 ? carried.until : sourceEnd;
+  const source = { since: getPeriod(arriving, now).start, until: sourceEnd };
+  const { since, until } = carried && carried.amount + carried.topUp > 0 ? carried : source;
   const end = getPeriodEnd(policy, now);
   const topUp = until > end ? (ledger?.topUp ?? 0) : 0;
-  account.carried = until === end ? undefined : { amount, topUp, at: now, until };
+  account.carried = until === end ? undefined : { amount, topUp, at: now, since, until };
 }
 
 /** Keeps a later move from adding the source's count and automatic ban again. */

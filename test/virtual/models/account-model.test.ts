@@ -36,8 +36,10 @@ const DURATION_SHAPES: readonly Shape[] = [
 /** Each of these seeds reaches a state that few others do. */
 const RARE_SEEDS: Record<"unchanged" | "changed" | "plans" | "sums", number[]> = {
   unchanged: [276, 440, 462, 3002, 4011, 4042],
-  changed: [264, 328, 344, 371, 472, 526, 578, 592, 718, 750, 1235, 4020, 4044, 4051, 10212, 40444],
-  plans: [259, 301, 318, 4002],
+  changed: [
+    264, 328, 344, 371, 472, 526, 578, 592, 718, 750, 1235, 4020, 4044, 4051, 10212, 20486, 40419, 40444,
+  ],
+  plans: [259, 301, 318, 4002, 40949],
   sums: [],
 };
 

@@ -21,8 +21,6 @@ export interface Unit {
   isCleared?: boolean;
   /** True if it is from before a reset. */
   isReset?: boolean;
-  /** After this time, a refund may no longer find it, because the customer has stayed away after an edit. */
-  foundUntil?: number;
   /** True for overage that no quota pays any more. */
   isFinal?: boolean;
   /** True for a unit that is on no invoice: that of a set count, or the copy of one that an edit has carried over. */
@@ -76,8 +74,8 @@ export interface Account {
   /** The rule at the customer's last call, and the one that is deployed. */
   rule: Rule;
   deployed: Rule;
-  /** The time of the first deployment since that call. */
-  deployedAt?: number | undefined;
+  /** True if there has been a deployment since that call. */
+  isBehind?: boolean;
   /** True if a call has stated an anchor that is not in force yet. */
   hasNextAnchor: boolean;
   window: Window;

@@ -7,8 +7,10 @@ import {
   findHolder,
   getBalance,
   getKind,
+  getLimit,
   getRemaining,
   getUsed,
+  hasPurchases,
   isCredit,
   isCurrent,
   isSliding,
@@ -80,6 +82,17 @@ function adoptPlan(account: Account, terms: Terms): void {
   renewRecords(account);
 }
 
+/** A counter without usage may have been deleted. The call's plan, or else the rule's limit, then applies. */
+function mayForgetPlan(account: Account, terms: Terms, choose: Choose): void {
+  for (const plan of [readPlan({ ...account, plan: DEFAULT_PLAN }, terms), DEFAULT_PLAN]) {
+    const isOther = plan.limit !== account.plan.limit || plan.window !== account.plan.window;
+    if (isOther && getUsed(account) === 0 && choose()) {
+      changeLimit(account, { plan });
+      return;
+    }
+  }
+}
+
 /** Returns the account as a call with these terms finds it, and changes nothing. */
 function view(account: Account, terms: Terms): Account {
   if (!hasOtherPlan(account, terms)) {
@@ -103,13 +116,15 @@ function formatReset({ period }: Account, choose: Choose): string {
 }
 
 function request(account: Account, step: CallOf<"limit" | "reserve" | "burst">, choose: Choose): Observation {
-  const remaining = getRemaining(view(account, step));
+  const seen = view(account, step);
+  const remaining = getRemaining(seen);
   const cost =
     step.kind === "burst" ? Math.min(step.cost, remaining) : step.cost <= remaining ? step.cost : 0;
   const success = cost === step.cost;
 
-  // An isolate may reject a request from memory. The owner then learns nothing, and reports no usage.
-  if (cost === 0 && step.kind !== "reserve" && choose()) {
+  // An isolate may reject a request from memory if nothing remains, or if the cost is above the whole limit. The owner then learns nothing.
+  const isHopeless = remaining === 0 || (step.cost > getLimit(seen) && !hasPurchases(seen));
+  if (cost === 0 && step.kind !== "reserve" && isHopeless && choose()) {
     account.requestedAt = hasOtherPlan(account, step) ? undefined : account.requestedAt;
     return step.kind === "burst" ? { served: 0 } : { success, used: undefined };
   }
@@ -257,15 +272,19 @@ function adjust(account: Account, step: Adjustment, choose: Choose): Observation
     return { error: "expired" };
   }
   if (key !== undefined) {
-    account.keys[key] = account.now + KEY_MEMORY_MS;
+    const periodEnd =
+      step.kind === "charge" ? 0 : Math.min(account.period.end, account.now + LENGTHS_MS.forever);
+    account.keys[key] = Math.max(
+      account.now + KEY_MEMORY_MS,
+      Number.isFinite(account.period.end) ? periodEnd : 0,
+    );
   }
 
-  if (step.kind === "refund" && !keepsPlan(account) && choose()) {
-    adoptPlan(account, { plan: "free" });
-  }
-  // A refund may name the plan of its charge, so that plan need not come into force.
-  if (step.kind !== "refund" || (hasOtherPlan(account, step) && choose())) {
+  // A refund changes no plan.
+  if (step.kind !== "refund") {
     adoptPlan(account, step);
+  } else if (!keepsPlan(account)) {
+    mayForgetPlan(account, step, choose);
   }
   renewRecords(account);
   if (step.kind === "setCount" && step.anchor !== undefined) {
@@ -302,8 +321,8 @@ function command(account: Account, step: Call, choose: Choose): Observation {
   const until = "seconds" in step && step.seconds !== "forever" ? now + step.seconds * SECOND : Infinity;
 
   dropReplacedLimit(account);
-  if (!keepsPlan(account) && getUsed(account) === 0 && hasOtherPlan(account, { plan: "free" }) && choose()) {
-    changeLimit(account, { plan: DEFAULT_PLAN });
+  if (!keepsPlan(account)) {
+    mayForgetPlan(account, {}, choose);
   }
   if (step.kind !== "block") {
     renewRecords(account);

@@ -11,6 +11,7 @@ import {
   isPurchased,
   isRefundable,
   isSliding,
+  type Job,
   listCounted,
   listJobs,
   listUnits,
@@ -19,7 +20,7 @@ import {
 } from "./account.ts";
 import { addUnits, createUnit, removeUnits, sortForRefund, undo } from "./payers.ts";
 import { getWindow, isCalendar, LENGTHS_MS, listWindows } from "./periods.ts";
-import { MINUTE } from "./program.ts";
+import { MINUTE, SECOND } from "./program.ts";
 import { cancel, holdsNoPurchase, listJobUnits } from "./reservations.ts";
 
 /** Returns the plan's units that count in the same windows as the charge. If that is current, older and then newer ones follow. */
@@ -85,15 +86,17 @@ function listRefundable(account: Account, statedAt: number | undefined, choose: 
     contains(period, unit.at) &&
     (isPurchased(unit) ? isRefundable(account, unit) : reachable.has(unit));
   const jobs = listJobs(account, "expired").sort((a, b) => b.until - a.until);
-  const expired = jobs.map((job) => listJobUnits(account, job).filter(hasExpiredInPeriod).reverse());
+  const listExpired = (job: Job): Unit[] => listJobUnits(account, job).filter(hasExpiredInPeriod).reverse();
   // Those that can no longer be settled count as one.
-  const isOld = jobs.some(({ until }) => now > until + LENGTHS_MS[account.window]);
-  const isTogether = isOld && expired.filter(({ length }) => length > 0).length > 1 && choose();
+  const isOld = ({ until }: Job): boolean => now > until + LENGTHS_MS[account.window];
+  const old = jobs.filter(isOld).map(listExpired);
+  const isTogether = old.filter(({ length }) => length > 0).length > 1 && choose();
   return [
     ...settled.filter(({ isReset }) => isReset && chargedAt < account.resetAt),
     ...settled.filter(({ isReset }) => !isReset),
     ...settled.filter(({ isReset }) => isReset && chargedAt >= account.resetAt),
-    ...(isTogether ? sortForRefund(account, expired.flat()) : expired.flat()),
+    ...jobs.filter((job) => !isOld(job)).flatMap(listExpired),
+    ...(isTogether ? sortForRefund(account, old.flat()) : old.flat()),
   ];
 }
 
@@ -101,7 +104,7 @@ function listRefundable(account: Account, statedAt: number | undefined, choose: 
 function getRefundable(account: Account, chargedAt: number, choose: Choose): number {
   const { deployed: rule, usage, now, resetAt } = account;
   // A step of the previous minute is 59 s old, plus the latency.
-  if (now - chargedAt < MINUTE && !choose()) {
+  if (now - chargedAt < MINUTE - 2 * SECOND || (now - chargedAt < MINUTE && choose())) {
     return isCurrent(account, chargedAt) && chargedAt > resetAt ? 0 : Infinity;
   }
 
@@ -112,12 +115,7 @@ function getRefundable(account: Account, chargedAt: number, choose: Choose): num
 }
 
 export function refund(account: Account, cost: number, chargedAt: number | undefined, choose: Choose): void {
-  const refundable = listRefundable(account, chargedAt, choose);
-  const isFound = ({ foundUntil = Infinity }: Unit): boolean => account.now < foundUntil;
-  const units = (refundable.every(isFound) || choose() ? refundable : refundable.filter(isFound)).slice(
-    0,
-    cost,
-  );
+  const units = listRefundable(account, chargedAt, choose).slice(0, cost);
   const counted = new Set(listCounted(account));
   const settled = units.filter(({ job }) => job === undefined);
   const undone = settled.filter((unit) => unit.payer !== "plan" || counted.has(unit)).length;

@@ -7,8 +7,8 @@ import {
   findHolder,
   findPeriod,
   getKind,
+  getLimit,
   hasPurchases,
-  isCredit,
   isPurchased,
   isSliding,
   type Job,
@@ -18,9 +18,8 @@ import {
   type Unit,
 } from "./account.ts";
 import { addCredits, convertTopUps, rebalance, removeUnits } from "./payers.ts";
-import { isCalendar, LENGTHS_MS, type Span } from "./periods.ts";
-import { DAY } from "./program.ts";
-import { rearm } from "./warnings.ts";
+import { isCalendar, type Span } from "./periods.ts";
+import { inheritRecords, rearm } from "./warnings.ts";
 
 /** The counter stays, and its usage expires when it would have without the edits. */
 function shiftPeriod(account: Account, next: Span): void {
@@ -168,6 +167,9 @@ function changeCounter(account: Account, home: Account): void {
   // The periods of the warnings end now.
   account.records.push(...source.records.map((one) => ({ ...one, end: one.limit > 0 ? now : one.end })));
   rebalance(account);
+  if (getLimit(account) !== getLimit(home)) {
+    inheritRecords(account);
+  }
 }
 
 /**
@@ -175,13 +177,8 @@ function changeCounter(account: Account, home: Account): void {
  * undone edit, the earlier one may return.
  */
 export function move(account: Account, statesAnchor: boolean, choose: Choose): void {
-  const { rule, deployed, now, deployedAt = now } = account;
-  if (now > deployedAt + LENGTHS_MS[rule.window]) {
-    for (const unit of account.units.filter((one) => !isCredit(one))) {
-      unit.foundUntil ??= deployedAt + 35 * DAY;
-    }
-  }
-  account.deployedAt = undefined;
+  const { rule, deployed, now } = account;
+  account.isBehind = false;
 
   if (getKind(rule) !== getKind(deployed)) {
     const earlier = findLeft(account, deployed);

@@ -146,7 +146,7 @@ export class Model {
   #apply(account: Account, step: Step, choose: Choose): Observation {
     if (step.kind === "deploy") {
       account.deployed = this.#getRule(step);
-      account.deployedAt ??= step.at;
+      account.isBehind = true;
       return {};
     }
     // Without a receipt, the application makes no call.
@@ -159,7 +159,7 @@ export class Model {
     }
 
     // A request that an isolate rejects from memory may not move the account.
-    if (account.deployedAt !== undefined && (step.kind === "limit" || step.kind === "burst") && choose()) {
+    if (account.isBehind && (step.kind === "limit" || step.kind === "burst") && choose()) {
       const result = this.#call(structuredClone(account), step, choose);
       if (result.served === 0 || (result.success === false && result.used === undefined)) {
         return result;
