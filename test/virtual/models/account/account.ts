@@ -47,6 +47,8 @@ export interface Plan {
   /** Its own window, if it has one. */
   readonly window: Window | undefined;
   readonly isFromCode?: boolean;
+  /** True for a limit from code that was passed during an override, which has ended since. */
+  readonly isReplaced?: boolean;
 }
 
 export const DEFAULT_PLAN: Plan = { limit: RULE.limit, window: undefined };
@@ -117,7 +119,9 @@ export interface Account {
   expiredAt: number;
   /** The invoice at the latest call. What time has changed since may not be recorded yet. */
   invoice?: Record<string, number>;
+  /** The cost and the time of the latest allowed request. */
   lastCost: number;
+  allowedAt: number;
   lastPurchase: number;
   /** The units that credits had paid by the last purchase of credits. */
   spentBefore: number;
@@ -166,6 +170,7 @@ export function createAccount(rule: Rule, now: number): Account {
       resetAt: 0,
       expiredAt: 0,
       lastCost: 0,
+      allowedAt: 0,
       lastPurchase: 0,
       spentBefore: 0,
       awaitsFall: undefined,

@@ -79,6 +79,7 @@ function adoptPlan(account: Account, terms: Terms): void {
     account.requestedAt = undefined;
     changeLimit(account, { plan: readPlan(account, terms) }, true);
   }
+  account.plan = readPlan(account, terms);
   renewRecords(account);
 }
 
@@ -135,6 +136,7 @@ function request(account: Account, step: CallOf<"limit" | "reserve" | "burst">, 
   account.requestedAt = (cost > 0 || getUsed(account) > 0) && !isReplaced ? account.now : undefined;
   if (cost > 0) {
     account.lastCost = step.kind === "burst" ? 1 : cost;
+    account.allowedAt = account.now;
   }
   if (cost > 0 && step.kind === "reserve") {
     const { id, idempotencyKey: key, at, hold } = step;
@@ -208,7 +210,7 @@ function reserve(account: Account, step: CallOf<"reserve">, choose: Choose): Obs
 
 /** Call this before a call that states no plan. An override replaces a limit from code. */
 function dropReplacedLimit(account: Account): void {
-  if (account.plan.isFromCode && account.override !== undefined) {
+  if (account.plan.isFromCode && (account.override !== undefined || account.plan.isReplaced)) {
     adoptPlan(account, { plan: "free" });
   }
 }
@@ -284,6 +286,9 @@ function adjust(account: Account, step: Adjustment, choose: Choose): Observation
   if (step.kind !== "refund") {
     adoptPlan(account, step);
   } else if (!keepsPlan(account)) {
+    if (step.limit === undefined && (step.plan ?? "free") === "free") {
+      dropReplacedLimit(account);
+    }
     mayForgetPlan(account, step, choose);
   }
   renewRecords(account);

@@ -36,7 +36,7 @@ export function changeLimit(
   const [limit, window] = [getLimit(account), account.window];
   // A limit from code does not outlast an override.
   if ("override" in change && account.plan.isFromCode) {
-    account.plan = DEFAULT_PLAN;
+    account.plan = change.override ? DEFAULT_PLAN : { ...account.plan, isReplaced: true };
   }
   const { plan, override, rule } = Object.assign(account, change);
 
@@ -68,10 +68,10 @@ function startPeriod(account: Account): void {
   account.period = { start: now, end: findPeriod(rule, window, now).end };
 
   // Moved usage does not keep a new anchor waiting.
-  const { moved } = account;
+  const { moved, topUps } = account;
   if (moved !== undefined && listCounted(account).length === 0) {
     followAnchor(account, true);
-    account.moved = moved;
+    Object.assign(account, { moved, topUps });
   }
   addUnits(account, account.moved?.amount ?? 0, { isSet: true });
   for (const unit of listUnits(account, "top-up")) {

@@ -174,9 +174,13 @@ export function notePurchase(account: Account, amount: number, isCredits: boolea
 /** Call this before each call. An idle counter may have been deleted, but not within 90 days of an unnoticed expiry. */
 export function mayForgetPurchase(account: Account, choose: Choose): void {
   const { now, calledAt, expiredAt, lastPurchase, lastCost, records, window } = account;
-  const isIdle = now > calledAt + 3 * LENGTHS_MS[window] && !hasPurchases(account) && getUsed(account) === 0;
+  const isIdle =
+    now > account.allowedAt + 3 * LENGTHS_MS[window] && !hasPurchases(account) && getUsed(account) === 0;
   const awaitsNotice = expiredAt > calledAt && now < expiredAt + 90 * DAY;
-  if (isIdle && !awaitsNotice && lastPurchase + lastCost + records.length > 0 && choose()) {
+  const hasKeys = Object.entries(account.keys).some(
+    ([key, until]) => /^(topUp|buy)/.test(key) && until > now,
+  );
+  if (isIdle && !awaitsNotice && !hasKeys && lastPurchase + lastCost + records.length > 0 && choose()) {
     Object.assign(account, { lastPurchase: 0, awaitsFall: undefined, lastCost: 0, records: [] });
   }
   account.calledAt = now;
