@@ -12,6 +12,13 @@ const METHODS = [
   "clearDenials expireOwnerVersion getBlockedUntil getKnownRetryAt getReportDueAt isEstimateCurrent isUndeniedSince",
   "needsRevalidation onLocalDenial rememberDenial scheduleReturn startLeaseRequest suspendAllowance updateLowWaterMark",
   "wasJustExhausted",
+  // LeaseBalance, LocalLimits and the sender of lease requests
+  "confirmsTooLarge getFallbackReserved getLeasableSince getNextActionAt getOpenReserved getRefillLeadMs getReservableUntil",
+  "hasPermanentOverride hasReservations hasRunningRequests hasUnreturnedLease hasWithdrawnCall isAnnouncedOnly markUnreachable",
+  "reserveForFallback reserveUntilResponse scheduleReport shouldBeReplaced",
+  // Limiter and the objects' stores
+  "deleteLimitedClients eraseEndedReasons listChargePeers listIncompleteRules onPassiveReport readNewestBans selectUncounted",
+  "settleReservations waitForNetworks",
   // ClientStore and RequestDecider
   "countInTable decideEarly findLastPlan getClaimEnd getOrCreateRecord getRecordAt invalidateBlocks isAllowanceSuspended",
   "listLongLeases releaseEarly resumeWithoutCalls tryFirstCall",

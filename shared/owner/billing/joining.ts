@@ -49,8 +49,6 @@ export function joinPostings(account: Account, ledger: Ledger, now: EpochMs): vo
 
   const ends = joined.size > PERIODS_MAX ? [...new Set(ledger.postings.map(({ end }) => end))] : [];
   const droppedUntil = ends.sort((a, b) => b - a)[PERIODS_MAX] ?? NEVER;
-  setPostings(
-    account,
-    [...joined].filter((one) => one.end > droppedUntil || isHeld(one)),
-  );
+  const kept = [...joined].filter((one) => one.end > droppedUntil || isHeld(one));
+  setPostings(account, kept);
 }

@@ -53,20 +53,22 @@ export const listPostings = ({ ledger }: Account): readonly Posting[] => ledger?
 export const sumPostings = (account: Account, isWanted: Filter): number =>
   listPostings(account).reduce((sum, posting) => (isWanted(posting) ? sum + posting.amount : sum), 0);
 
-export function setPostings(account: Account, postings: readonly Posting[]): void {
-  account.ledger &&= { ...account.ledger, postings: postings.filter(({ amount }) => amount > 0) };
-}
-
-export function changePostings(account: Account, isWanted: Filter, changes: Partial<Posting>): void {
-  changeUnits(account, isWanted, Infinity, changes);
+/** @param changed what takes the place of some of those postings */
+export function setPostings(
+  account: Account,
+  all: readonly Posting[],
+  changed?: Map<Posting, Posting>,
+): void {
+  const postings = all.map((one) => changed?.get(one) ?? one).filter(({ amount }) => amount > 0);
+  account.ledger &&= { ...account.ledger, postings };
 }
 
 /** Changes up to `amount` units of these postings, starting with the newest after the first `skipped`. */
-export function changeUnits(
+export function changePostings(
   account: Account,
   isWanted: Filter,
-  amount: number,
   changes: Partial<Posting>,
+  amount = Infinity,
   skipped = 0,
 ): void {
   let position = 0;
@@ -127,6 +129,7 @@ export function post(account: Account, posting: Posting): void {
 }
 
 const UNDO_ORDER = { overage: 0, credit: 1, "top-up": 2 } as const;
+const getLifetime = ({ until }: Lots[number]): string => (until === FOREVER ? "lasting" : "expiring");
 
 /** Undoes up to `cost` units of these postings, in the reverse order of payment (rules 7 and 8). Returns those units. */
 export function undo(account: Account, isWanted: Filter, cost: number, now: EpochMs): Spending[] {
@@ -158,18 +161,11 @@ export function undo(account: Account, isWanted: Filter, cost: number, now: Epoc
   }
 
   if (undone.length > 0) {
-    setPostings(
-      account,
-      listPostings(account).map((one) => rests.get(one) ?? one),
-    );
+    setPostings(account, listPostings(account), rests);
     // Undone units of a negative balance cancel it. Otherwise expiring credits would pay it, and lasting ones would appear.
-    for (const isLasting of [true, false]) {
-      depositCredits(
-        account,
-        returned.filter(({ until }) => (until === FOREVER) === isLasting),
-        now,
-      );
-    }
+    const { lasting = [], expiring = [] } = Object.groupBy(returned, getLifetime);
+    depositCredits(account, lasting, now);
+    depositCredits(account, expiring, now);
   }
   return undone;
 }
@@ -179,7 +175,7 @@ export function replacePayer(account: Account, until: EpochMs, payers: Lots): vo
   let skipped = sumLots(payers);
   for (const payer of payers) {
     skipped -= payer.amount;
-    changeUnits(account, (one) => one.until === until, payer.amount, { until: payer.until }, skipped);
+    changePostings(account, (one) => one.until === until, { until: payer.until }, payer.amount, skipped);
   }
 }
 

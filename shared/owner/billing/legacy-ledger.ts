@@ -6,11 +6,13 @@ import { getOwnLimit } from "../quota/period-quota.ts";
 import { splitLots, sumLots } from "./balance.ts";
 import {
   addFigures,
-  changeUnits,
+  changePostings,
   contains,
   depositCredits,
   getPeriod,
   hasPeriods,
+  isCounted,
+  isPurchase,
   sumPostings,
 } from "./ledger.ts";
 import { spendPurchases } from "./payments.ts";
@@ -76,16 +78,17 @@ export function convertToLedger(account: Account, row: BillingFields, record?: C
   account.ledger = { ...period, topUp: amount, stamp: topUp?.stamp, postings, isUnnoted };
   depositCredits(account, standIns, NEVER);
   addFigures(account, 0, isOlder ? 0 : -sumLots(standIns), 0);
-  changeUnits(account, (one) => one.until && one.state === "counted", returnable, {
-    limit: getOwnLimit(account),
-  });
+  changePostings(account, (one) => one.until && isCounted(one), { limit: getOwnLimit(account) }, returnable);
 
   // The older rows do not say what has paid for an expired reservation, so all of its period's purchases may return.
   for (const [index, { ticket, cost, at }] of account.leases.queue.expired.entries()) {
     const prepaid = row.expiredPrepaid?.[index] ?? (isOlder ? cost : 0);
-    changeUnits(account, (one) => one.source !== "overage" && !one.ticket && contains(one, at), prepaid, {
-      ticket,
-    });
+    changePostings(
+      account,
+      (one) => isPurchase(one) && !one.ticket && contains(one, at),
+      { ticket },
+      prepaid,
+    );
   }
   holdExcess(account, account.ledger, limit, record?.holds === undefined);
 }

@@ -87,8 +87,6 @@ export function mergeLedgers(
   };
 
   // If both accounts have spent the same top-up, it counts as bought twice.
-  account.ledger = {
-    ...ledger,
-    topUp: ledger.topUp - Math.min(0, getFreeTopUp({ ...account, ledger }, ledger)),
-  };
+  const overspent = Math.max(0, -getFreeTopUp({ ...account, ledger }, ledger));
+  account.ledger = { ...ledger, topUp: ledger.topUp + overspent };
 }

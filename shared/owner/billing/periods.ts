@@ -1,13 +1,12 @@
 /** What the end of a period, a change of window and a reset do to the ledger (rules 8 to 10). */
 import { CREDIT_REFUND_TTL, type Lots } from "../../protocol/credits.ts";
 import { after, type EpochMs, later } from "../../time.ts";
-import type { Account } from "../account.ts";
+import type { Account, CarriedUsage } from "../account.ts";
 import { getOwnLimit } from "../quota/period-quota.ts";
 import {
   addFigures,
   changeLog,
   changePostings,
-  changeUnits,
   depositCredits,
   type Filter,
   getPeriod,
@@ -36,7 +35,7 @@ function leaveCounter(account: Account, isLogShared: boolean, now: EpochMs): voi
 
 /** The counter and the top-up go on in a period with other bounds, as after a new anchor or a move. */
 export function movePeriod(account: Account, ledger: Ledger, period: Period, now: EpochMs): void {
-  changePostings(account, (one) => isCounted(one) || spendsTopUpOf(ledger)(one), { end: period.end });
+  changePostings(account, (one) => isCounted(one) || one.end === ledger.end, { end: period.end });
   updateLedger(account, period, now);
 }
 
@@ -51,13 +50,9 @@ export function advanceLedger(account: Account, now: EpochMs): void {
   const { start, end, topUp } = ledger;
   const period = hasPeriods(account) ? getPeriod(account, later(now, start)) : ledger;
   if (period.end !== end && end <= now) {
-    const previous = { start, end, topUp, planUsage: Math.max(0, countPlanUsage(account, ledger)) };
+    const ended = { start, end, topUp, planUsage: Math.max(0, countPlanUsage(account, ledger)) };
     leaveCounter(account, account.policy.windows !== undefined, now);
-    updateLedger(
-      account,
-      { ...period, topUp: 0, previous: end === period.start ? previous : undefined },
-      now,
-    );
+    updateLedger(account, { ...period, topUp: 0, previous: end === period.start ? ended : undefined }, now);
   } else if (period.end !== end || period.start !== start) {
     movePeriod(account, ledger, period, now);
   }
@@ -65,11 +60,8 @@ export function advanceLedger(account: Account, now: EpochMs): void {
   const isRefundable: Filter = (one) => after(one.end, CREDIT_REFUND_TTL) > now;
   if (ledger.isUnnoted || !ledger.postings.every(isRefundable)) {
     addFigures(account, 0, ledger.isUnnoted && end > now ? NaN : 0, 0);
-    updateLedger(
-      account,
-      { postings: listPostings(account).filter(isRefundable), isUnnoted: undefined },
-      now,
-    );
+    const postings = listPostings(account).filter(isRefundable);
+    updateLedger(account, { postings, isUnnoted: undefined }, now);
   }
 
   if (credits !== undefined && (credits.lots[0]?.until ?? now) <= now) {
@@ -87,15 +79,10 @@ export function convertTopUp(account: Account, now: EpochMs): Lots {
 
   const lot = { amount: getFreeTopUp(account, ledger), until: later(ledger.end, carried?.until ?? now) };
   // They still return after other credits (rule 7).
-  const isSpent = spendsTopUpOf(ledger);
-  const spent = ledger.postings
-    .filter(isSpent)
-    .map((one): Posting => ({ ...one, source: "credit", until: lot.until }));
-  updateLedger(
-    account,
-    { topUp: 0, postings: [...spent, ...ledger.postings.filter((one) => !isSpent(one))] },
-    now,
-  );
+  const spent = ledger.postings.filter(spendsTopUpOf(ledger));
+  const converted = spent.map((one): Posting => ({ ...one, source: "credit", until: lot.until }));
+  const others = ledger.postings.filter((one) => !spent.includes(one));
+  updateLedger(account, { topUp: 0, postings: [...converted, ...others] }, now);
   return [lot];
 }
 
@@ -129,23 +116,15 @@ export function takeTopUp(account: Account, count: number, at: EpochMs): void {
 }
 
 /** Ends a carried top-up, and `amount` of the oldest usage, the plan's first. The quota that this frees pays only for a debt. */
-export function expireUnits(
-  account: Account,
-  { amount, topUp }: Record<"amount" | "topUp", number>,
-  now: EpochMs,
-): void {
+export function expireUnits(account: Account, { amount, topUp }: CarriedUsage, now: EpochMs): void {
   const ledger = openLedger(account, now);
   const isSpent = spendsTopUpOf(ledger);
-  changeUnits(account, isSpent, Infinity, { until: now }, Math.max(0, sumPostings(account, isSpent) - topUp));
+  const lasting = Math.max(0, sumPostings(account, isSpent) - topUp);
+  changePostings(account, isSpent, { until: now }, Infinity, lasting);
   updateLedger(account, { topUp: Math.max(0, ledger.topUp - topUp) }, now);
 
-  changeUnits(
-    account,
-    isCounted,
-    Infinity,
-    { state: "closed" },
-    Math.max(0, sumLog(account, ledger) - amount),
-  );
+  const staying = Math.max(0, sumLog(account, ledger) - amount);
+  changePostings(account, isCounted, { state: "closed" }, Infinity, staying);
   changeLog(account, { at: now, cost: -amount }, now);
 
   const isOverage: Filter = (one) => isCounted(one) && !isPurchase(one);

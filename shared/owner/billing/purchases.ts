@@ -18,11 +18,8 @@ import { listHeldCredits } from "./quota.ts";
 import type { Credits } from "./state.ts";
 
 export function addTopUp(account: Account, amount: number, stamp: Stamp | undefined, now: EpochMs): void {
-  updateLedger(
-    account,
-    { topUp: (account.ledger?.topUp ?? 0) + amount, stamp: account.policy.windows && stamp },
-    now,
-  );
+  const topUp = openLedger(account, now).topUp + amount;
+  updateLedger(account, { topUp, stamp: account.policy.windows && stamp }, now);
 }
 
 /** Gives the account a balance if it has none, and returns its credits. */

@@ -158,12 +158,8 @@ export function refundCost(
  * Undoes a grant that its isolate has released, because another rule has rejected the request. Returns the part that purchases had paid.
  * @param prepaid what they have paid for the grant. After a restart that is unknown, and the plan's usage has to suffice.
  */
-export function releaseGrant(
-  account: Account,
-  { at, cost }: Spending,
-  prepaid: number,
-  now: EpochMs,
-): number {
+export function releaseGrant(account: Account, grant: Spending, prepaid: number, now: EpochMs): number {
+  const { at, cost } = grant;
   const period = hasPurchases(account) ? findPeriod(account, at) : undefined;
   const beyondPlan = period ? cost - countPlanUsage(account, period) : 0;
   const isPayer: Filter = (one) =>

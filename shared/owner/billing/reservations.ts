@@ -28,11 +28,6 @@ import { addPlanUsage, notePlanUsage, pay, settleUp } from "./payments.ts";
 import { countPlanUsage, findPeriod, hasPurchases } from "./quota.ts";
 import { ABANDONED, type Posting } from "./state.ts";
 
-const hasTicket =
-  (ticket: string): Filter =>
-  (one) =>
-    one.ticket === ticket;
-
 /** Returns the tickets of the reservations that purchases have paid for. */
 export const listPaidTickets = (account: Account): ReadonlySet<string | undefined> =>
   new Set(listPostings(account).map(({ ticket }) => ticket));
@@ -46,7 +41,7 @@ export function holdPurchases(account: Account, { ticket, cost, heldAt }: QueueS
   // A caller can use its ticket again after an expiry.
   const { queue } = account.leases;
   queue.expired = queue.expired.filter((slot) => slot.ticket !== ticket);
-  changePostings(account, hasTicket(ticket), { ticket: ABANDONED });
+  changePostings(account, (one) => one.ticket === ticket, { ticket: ABANDONED });
   pay(account, { at: heldAt, cost }, now, { ticket });
 }
 
@@ -74,21 +69,14 @@ export function endHolds(account: Account, ended: readonly EndedSlot[], now: Epo
     return { ticket, cost, at };
   });
 
-  setPostings(
-    account,
-    listPostings(account).map((posting) => changed.get(posting) ?? posting),
-  );
+  setPostings(account, listPostings(account), changed);
   return charges;
 }
 
 /** Undoes `amount` of a reservation that is charged and not settled, in the reverse order of payment. */
-export function releaseHold(
-  account: Account,
-  { ticket, at }: ExpiredSlot,
-  amount: number,
-  now: EpochMs,
-): void {
-  const fromPlan = amount - sumCosts(undo(account, hasTicket(ticket), amount, now));
+export function releaseHold(account: Account, slot: ExpiredSlot, amount: number, now: EpochMs): void {
+  const { ticket, at } = slot;
+  const fromPlan = amount - sumCosts(undo(account, (one) => one.ticket === ticket, amount, now));
   const period = findPeriod(account, at);
   const isCurrent = period !== undefined && period === account.ledger && hasPeriods(account);
 
@@ -106,13 +94,10 @@ export function releaseHold(
 export function settleHold(account: Account, slot: ExpiredSlot, cost: number, now: EpochMs): void {
   releaseHold(account, slot, Math.max(0, slot.cost - cost), now);
 
-  const isOwn = hasTicket(slot.ticket);
+  const isOwn: Filter = ({ ticket }) => ticket === slot.ticket;
   const own = listPostings(account).filter(isOwn);
-  const settled = own.map((one) => ({
-    ...one,
-    ticket: undefined,
-    limit: Math.max(one.limit, getOwnLimit(account)),
-  }));
+  const limit = getOwnLimit(account);
+  const settled = own.map((one) => ({ ...one, ticket: undefined, limit: Math.max(one.limit, limit) }));
   setPostings(account, [...listPostings(account).filter((one) => !isOwn(one)), ...settled]);
   addFigures(account, 0, sumLots(own), 0);
   settleUp(account, now);

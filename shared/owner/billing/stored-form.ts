@@ -52,10 +52,8 @@ function encodePeriods(account: Account, ledger: Ledger): object[] {
 
 export function encodeCredits(account: Account, credits: Credits): object {
   const held = listPostings(account).filter((one) => one.source === "credit" && isHeld(one));
-  const slots = Array.from(
-    Map.groupBy(held, ({ ticket }) => ticket),
-    ([ticket, postings]) => [ticket, toLots(postings)],
-  );
+  const byTicket = Map.groupBy(held, ({ ticket }) => ticket);
+  const slots = Array.from(byTicket, ([ticket, postings]) => [ticket, toLots(postings)]);
   const { lots, owed } = credits;
   return {
     ...credits,
@@ -75,11 +73,11 @@ export function encodeLedger(account: Account, ledger: Ledger): object {
   const overage = postings
     .filter((one) => !isPurchase(one))
     .sort((a, b) => Number(isCounted(a)) - Number(isCounted(b)) || a.end - b.end)
-    .map((one) => ({
-      amount: one.amount,
-      start: one.start,
-      end: one.end,
-      isCleared: !isCounted(one) || undefined,
+    .map(({ amount, start, end, state }) => ({
+      amount,
+      start,
+      end,
+      isCleared: state !== "counted" || undefined,
     }));
   const byTicket = Map.groupBy(postings, ({ ticket }) => ticket);
   return {

@@ -287,7 +287,7 @@ function shiftUsage(account: Account, arriving: Account, sourceEnd: EpochMs, now
   // A top-up lasts at least until this account's period ends.
   const { carried, ledger } = arriving;
   const source = { since: getPeriod(arriving, now).start, until: sourceEnd };
-  const { since, until } = carried && carried.amount + carried.topUp > 0 ? carried : source;
+  const { since = source.since, until } = carried && carried.amount + carried.topUp > 0 ? carried : source;
   const end = getPeriodEnd(policy, now);
   const topUp = until > end ? (ledger?.topUp ?? 0) : 0;
   account.carried = until === end ? undefined : { amount, topUp, at: now, since, until };

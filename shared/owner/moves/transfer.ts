@@ -110,10 +110,8 @@ function withdrawBalance(account: Account, to: Transfer["to"], staysActive: bool
     return;
   }
   const { owed, stamp } = credits;
-  const [held, lots] = splitLots(
-    credits.lots,
-    sumLots(credits.lots) - (inspectAccount(account, now).credits ?? 0),
-  );
+  const free = inspectAccount(account, now).credits ?? 0;
+  const [held, lots] = splitLots(credits.lots, sumLots(credits.lots) - free);
   const origins = listOrigins(account);
   // Whatever stays or arrives later is another balance. Its origin is unique here, so it can name the transfer too.
   const earliest = Math.max(now, ...origins, transfers?.changedAt ?? 0) + 1;

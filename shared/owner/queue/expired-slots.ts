@@ -13,14 +13,11 @@ const LATE_SETTLEMENT_MIN: DurationMs = durationMs(86_400_000);
  */
 export const EXPIRED_SLOTS_MAX = 1_024;
 
-/** With purchases, a charge is dated to the period of its grant, which can end this long before the expiry. */
-const BACKDATING_MAX: DurationMs = SLOT_HOLD_MAX;
-
-const getDeadline = ({ policy, ledger }: Account, expiredAt: EpochMs): EpochMs =>
-  after(
-    expiredAt,
-    durationMs(Math.max(LATE_SETTLEMENT_MIN, getReportWindow(policy)) + (ledger ? BACKDATING_MAX : 0)),
-  );
+function getDeadline({ policy, ledger }: Account, chargedAt: EpochMs): EpochMs {
+  // With purchases, a charge is dated to the period of its grant, which can end a whole hold before the expiry.
+  const expiredAt = ledger ? after(chargedAt, SLOT_HOLD_MAX) : chargedAt;
+  return after(expiredAt, durationMs(Math.max(LATE_SETTLEMENT_MIN, getReportWindow(policy))));
+}
 
 /** Adds newly expired reservations, and forgets those that can no longer be settled. */
 export function rememberExpiredSlots(account: Account, slots: readonly ExpiredSlot[], now: EpochMs): void {

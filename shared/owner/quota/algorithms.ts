@@ -313,7 +313,7 @@ const COUNTING: Readonly<Record<Algorithm, CountingAlgorithm>> = {
 
 export const getAlgorithm = ({ algorithm }: RulePolicy): CountingAlgorithm => COUNTING[algorithm];
 
-/** Removes `cost` from the usage entries that are closest to the time `chargedAt`, and that still count. */
+/** Removes `cost` from the entries of a sliding window or a bucket that are closest to the time `chargedAt`, and that still count. */
 export function refundUsageAt(
   usage: Spending[],
   { at: chargedAt, cost }: Spending,
@@ -321,8 +321,7 @@ export function refundUsageAt(
   now: EpochMs,
 ): void {
   const { refillsEvenly } = ALGORITHMS[quota.algorithm];
-  const { getLeaseMs } = getAlgorithm(quota);
-  const counts = (at: EpochMs): boolean => refillsEvenly || after(at, getLeaseMs(quota, at)) > now;
+  const counts = (at: EpochMs): boolean => refillsEvenly || after(at, quota.grid.lengthMs) > now;
   // A bucket's log has no entry for a charge that it has never seen, or has merged long ago.
   const getRefillMs = (): number => ((quota.burst ?? quota.limit) / quota.limit + 1) * quota.grid.lengthMs;
   const hasRefilled = refillsEvenly && now - chargedAt > getRefillMs() && !usage.some(({ isDebt }) => isDebt);

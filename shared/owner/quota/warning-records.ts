@@ -96,11 +96,8 @@ export function renewWarnings(account: Account, now: EpochMs): void {
   }
 
   account.warned = warned.filter(({ until }) => until > now);
-  inheritWarnings(
-    account,
-    now,
-    warned.filter(({ level, until }) => until <= now && isRemainingLevel(level)),
-  );
+  const ended = warned.filter(({ level, until }) => until <= now && isRemainingLevel(level));
+  inheritWarnings(account, now, ended);
 }
 
 /**

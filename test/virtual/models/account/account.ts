@@ -25,6 +25,8 @@ export interface Unit {
   isFinal?: boolean;
   /** True for a unit that is on no invoice: that of a set count, or the copy of one that an edit has carried over. */
   isSet?: boolean;
+  /** For such a copy, the reservation of its original. */
+  copiedJob?: number | undefined;
   /** True if a refund has taken it out of the longer windows, after its own period had ended. */
   isRefundedLate?: boolean;
   /** True if it counts only under "forever" (rule 9). */

@@ -39,9 +39,7 @@ function shiftPeriod(account: Account, next: Span): void {
   }
 
   account.topUps = account.topUps.map(() => Math.max(until, end));
-  for (const unit of units.filter(
-    (one) => one.period.end === period.end && (counted.has(one) || one.isHeld || one.payer === "top-up"),
-  )) {
+  for (const unit of units.filter((one) => one.period.end === period.end)) {
     unit.period = { start: unit.period.start, end };
     if (unit.payer === "top-up" && canReturn(account, unit)) {
       unit.expiresAt = Math.max(until, end);
@@ -126,7 +124,10 @@ function handOver(source: Account, target: Account): void {
   const leaving = source.units.filter(leaves);
   const copies = listCounted(source).filter(leaves);
   removeUnits(source, leaving);
-  source.units.push(...copies.map((unit): Unit => ({ ...unit, payer: "plan", job: undefined, isSet: true })));
+  for (const unit of copies) {
+    const copiedJob = unit.payer === "plan" ? unit.job : undefined;
+    source.units.push({ ...unit, payer: "plan", job: undefined, isSet: true, copiedJob });
+  }
 
   const { end } = target.period;
   for (const unit of leaving) {
@@ -136,6 +137,20 @@ function handOver(source: Account, target: Account): void {
   if (takesPurchases) {
     addCredits(target, source.credits);
     Object.assign(source, { credits: [], owed: 0, jobs: {} });
+  }
+}
+
+/** An expired reservation that returns to its counter is still on no invoice (rule 7). */
+function reuniteJobs(account: Account): void {
+  for (const copy of account.units.filter(({ copiedJob }) => copiedJob !== undefined)) {
+    const returned = account.units.find(
+      ({ job, payer, isCleared }) => job === copy.copiedJob && payer === "plan" && isCleared,
+    );
+    if (returned !== undefined) {
+      removeUnits(account, [returned]);
+      Object.assign(copy, { job: returned.job, isSet: false });
+    }
+    copy.copiedJob = undefined;
   }
 }
 
@@ -156,6 +171,7 @@ function changeCounter(account: Account, home: Account): void {
   for (const one of left) {
     handOver(one, account);
   }
+  reuniteJobs(account);
   for (const job of Object.values(account.jobs).filter((one) => !ownJobs.has(one))) {
     job.hasNewWindow = true;
   }
