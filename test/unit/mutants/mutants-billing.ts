@@ -37,7 +37,7 @@ export const BILLING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a top-up replaces the previous one",
-    edits: [edit("owner/billing/purchases.ts", "(account.ledger?.topUp ?? 0) + amount", "amount")],
+    edits: [edit("owner/billing/purchases.ts", "openLedger(account, now).topUp + amount", "amount")],
     caughtBy: ["adjustments"],
     ...NO_FAULTS,
   },

@@ -261,6 +261,13 @@ it("a lost lease blocks its quota until the period ends, but spends no credits",
   expect(await peek()).toMatchObject({ credits, remaining: 10_000 + credits });
 });
 
+it("a refund that names an earlier limit from code leaves the current one in force", async () => {
+  const { limiter, getInvoice } = await start();
+  await limiter.charge(...ANN, 200, { limit: 150 });
+  await limiter.refund(...ANN, { cost: 10, limit: 500 });
+  expect(await getInvoice()).toMatchObject({ refunded: 10, overage: 40 });
+});
+
 it("a suspension leaves a daily plan its window and its top-up", async () => {
   const { limiter, use, peek } = await start({ limits: LIMITS });
   await limiter.topUp(...ANN, 5, DAILY);
@@ -331,6 +338,20 @@ describe("an edit of the rule", () => {
     await site.advance(HOUR);
     const range = { from: "2027-03-31", to: "2027-04-02" };
     expect(await edited.usage(...ANN, range)).toMatchObject({ allowed: 131, overage: 30 });
+  });
+
+  it("leaves overage within reach of a refund for 90 days", async () => {
+    const { site, limiter } = await start({ window: "day" });
+    await limiter.charge(...ANN, 130);
+    const chargedAt = site.now;
+    await (await edit(site, { window: "week" })).limit("api", "bob");
+
+    await site.advance(60 * DAY);
+    const later = site.startIsolate("ORD").limiter;
+    await later.limit("api", "bob");
+    await later.refund(...ANN, { cost: 30, chargedAt });
+    await site.advance(HOUR);
+    expect(await later.usage(...ANN)).toMatchObject({ refunded: 30, overage: -30 });
   });
 
   it("that adds a plan's window keeps an expired reservation off the invoice", async () => {
