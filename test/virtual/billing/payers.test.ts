@@ -261,6 +261,17 @@ it("a lost lease blocks its quota until the period ends, but spends no credits",
   expect(await peek()).toMatchObject({ credits, remaining: 10_000 + credits });
 });
 
+it("a reset frees the quota that a lost lease has blocked", async () => {
+  const { site, limiter, peek } = await start({ limit: 10_000 });
+  const isolate = site.startIsolate("CDG");
+  await send(site, isolate, 30);
+  isolate.evict();
+  await site.advance(DAY);
+
+  await limiter.reset(...ANN);
+  expect(await peek()).toMatchObject({ used: 0, remaining: 10_000 });
+});
+
 it("a refund that names an earlier limit from code leaves the current one in force", async () => {
   const { limiter, getInvoice } = await start();
   await limiter.charge(...ANN, 200, { limit: 150 });
