@@ -103,11 +103,15 @@ function refundExpired(account: Account, { at, cost }: Spending, now: EpochMs): 
   return cost - missing + sumCosts(undo(account, isAbandoned, missing, now));
 }
 
-/** @param at the time under which the log has the charge. That is later than `chargedAt` if a move has carried it over. */
+/**
+ * @param at the time under which the log has the charge. That is later than `chargedAt` if a move has carried it over.
+ * @param fillLog adds usage that no isolate will report, until the log has this cost
+ */
 export function refundCost(
   account: Account,
   { at, cost }: Spending,
   { chargedAt, refundable }: Pick<Adjustment, "chargedAt" | "refundable">,
+  fillLog: (cost: number) => void,
   now: EpochMs,
 ): void {
   const { policy, forgivenUntil } = account;
@@ -128,7 +132,10 @@ export function refundCost(
   undoPostings(({ state }) => state !== "reset");
 
   // Without periods, the log does not say which usage was overage, so it still has that.
-  const overage = counted - sumPostings(account, isCounted);
+  const overage = hasPeriods(account) ? 0 : counted - sumPostings(account, isCounted);
+  if (isCurrent || !hasPeriods(account)) {
+    fillLog(missing + overage);
+  }
   const unsettled = listUnsettled(account, now);
   for (const { at, cost } of unsettled) {
     changeLog(account, { at, cost: -cost }, now);

@@ -27,7 +27,7 @@ const SHORT_HISTORIES: Readonly<Record<string, readonly ShortStep[]>> = {
 };
 
 /** Each of these has found a fault. */
-const RARE_SEEDS = [9, 51, 6244, 6283, 61251];
+const RARE_SEEDS = [9, 51, 6244, 6283, 61251, 65451];
 
 async function shrink(history: History, law: string): Promise<History> {
   let { steps } = history;
