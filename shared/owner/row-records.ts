@@ -8,14 +8,9 @@ import { tryParseJson } from "../json.ts";
 import { transferLogSchema } from "../protocol/transfer.ts";
 import { type EpochMs, NEVER } from "../time.ts";
 import { type Account, getIdempotencyExpiry, type StoredRecord } from "./account.ts";
-import {
-  type CreditRecord,
-  creditRecordSchema,
-  decodePurchases,
-  encodeCredits,
-  encodePurchases,
-  getBalanceExpiry,
-} from "./billing/billing.ts";
+import { decodePurchases, encodePurchases } from "./credits/purchase-records.ts";
+import { type CreditRecord, creditRecordSchema, encodeCredits } from "./credits/record.ts";
+import { getBalanceExpiry } from "./credits/transfer-log.ts";
 
 /** The records that hold JSON, by their IDs. The ID of a key is a hash. */
 const jsonRecordsSchema = v.object({

@@ -1,4 +1,4 @@
-/** Credits as commands and rows carry them. `owner/billing/payments.ts` explains how they are spent. */
+/** Credits as commands and rows carry them. `owner/credits/credits.ts` explains how they are spent. */
 
 import * as v from "valibot";
 import { type DurationMs, durationMs } from "../time.ts";

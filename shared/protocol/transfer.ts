@@ -1,4 +1,4 @@
-/** The messages that move credits between two accounts. `owner/moves/transfer.ts` explains the steps. */
+/** The messages that move credits between two accounts. `owner/credits/transfer.ts` explains the steps. */
 
 import * as v from "valibot";
 import { NEVER } from "../time.ts";

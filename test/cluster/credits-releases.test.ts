@@ -63,36 +63,6 @@ describe.skipIf(PREVIOUS === undefined)("credits and version 0.12.0", { shuffle:
   });
 });
 
-describe.skipIf(PREVIOUS === undefined)("a ledger and version 0.12.0", async () => {
-  const { deploy, code, log } = await createDeployment({
-    api: { window: "month", deadline: "10s", limit: 10, usage: true },
-  });
-  const ANN = ["api", "ann"];
-
-  it("each unit is paid once across an upgrade, a rollback and a second upgrade that follow SIGKILL", {
-    timeout: 300_000,
-  }, async () => {
-    await deploy({ source: PREVIOUS ?? "" });
-    await code("topUp", ...ANN, 20);
-    await code("topUp", ...ANN, 1_000, { carryOver: true });
-    await code("charge", ...ANN, 30);
-
-    // Each version settles the reservation of the one before, and refunds a part of its charge.
-    for (const [round, source] of [ROOT, PREVIOUS ?? "", ROOT].entries()) {
-      await code("charge", ...ANN, 50);
-      const { receipt } = await code("reserve", ...ANN, { cost: 100, hold: "1h" });
-      await deploy({ source, kills: true });
-      await code("settle", receipt, 40);
-      await code("refund", ...ANN, { cost: 10 });
-
-      const spent = 80 * (round + 1);
-      expect(await code("peek", ...ANN)).toMatchObject({ credits: 1_000 - spent, used: 30 + spent });
-      expect(await code("usage", ...ANN)).toMatchObject({ prepaid: 20 + spent, overage: 0, billable: 10 });
-    }
-    expect(log.filter((line) => /unreadable|broken-invariant/.test(line))).toEqual([]);
-  });
-});
-
 it.skipIf(PREVIOUS === undefined)(
   "the alarm of version 0.12.0 keeps the row of an idle client with credits",
   async () => {

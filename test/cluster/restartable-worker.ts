@@ -13,14 +13,14 @@ const ADMIN_TOKEN = "the admin token of this test, which is long";
 
 const RULES = { api: { window: "month", deadline: "10s", limit: 10 } };
 
-const buildProgram = (source: string, rules: object): string =>
+const buildProgram = (source: string): string =>
   importFromSource(
     source,
     `import { createLimiter } from "onecount";
     import { api } from "onecount/api";
     export { KeyOwner, RateLimiter, RegionHub } from "onecount";
 
-    const limiter = createLimiter({ rules: ${JSON.stringify(rules)}, plugins: [api] });
+    const limiter = createLimiter({ rules: ${JSON.stringify(RULES)}, plugins: [api] });
     const app = limiter.protect(() => new Response("ok"), "api");
     export default {
       async fetch(request, env, ctx) {
@@ -42,13 +42,11 @@ interface DeployOptions {
   readonly source?: string;
   /** The source folder of the Durable Objects. The default is that of the Workers. */
   readonly objects?: string;
-  /** The running workerd gets SIGKILL, and so no time to finish anything. */
-  readonly kills?: boolean;
 }
 
 const bundles = new Map<string, Buffer>();
 
-export async function createDeployment(rules: object = RULES) {
+export async function createDeployment() {
   const storage = await mkdtemp(join(tmpdir(), "onecount-storage-"));
   const log: string[] = [];
   let workers: Workers | undefined;
@@ -76,14 +74,10 @@ export async function createDeployment(rules: object = RULES) {
   }
 
   /** Restarts all isolates and Durable Objects. Only their storage is kept. */
-  async function deploy({ source = ROOT, objects = source, kills }: DeployOptions = {}): Promise<void> {
-    if (kills && workers !== undefined) {
-      process.kill(workers.pid as number, "SIGKILL");
-      await workers.ended;
-    }
+  async function deploy({ source = ROOT, objects = source }: DeployOptions = {}): Promise<void> {
     await workers?.stop();
     const createWorker = (folder: string): WorkerSpec => ({
-      code: buildProgram(folder, rules),
+      code: buildProgram(folder),
       variables: { ADMIN_TOKEN, KEY_SECRET: "the secret of a test", KEY_DISPLAY: "plain" },
       objects: { KeyOwner: "site", RegionHub: "site" },
     });

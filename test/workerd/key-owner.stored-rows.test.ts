@@ -11,7 +11,7 @@ import { toEpochHour } from "../../plugins/usage/logic/parts.ts";
 import { ROW_RETENTION_MAX } from "../../shared/owner/row.ts";
 import { encodeLeaseRequests } from "../../shared/protocol/lease-codec.ts";
 import { SCHEMA } from "../../shared/protocol/schema.ts";
-import { durationMs, epochMs } from "../../shared/time.ts";
+import { epochMs } from "../../shared/time.ts";
 import { captureLog, type LogLine } from "./black-box.ts";
 import { createRule, freshWorker } from "./fresh-worker.ts";
 import { createLeaseRequest, policy, reportSpent, requestLease as send } from "./owners.ts";
@@ -85,30 +85,6 @@ describe("a row of schema 1", () => {
     const reply = await send(owner, { source: "b.1", rule: { ...policy, threshold: 2 }, want: [1] });
     expect(reply.askFirstMs).toBeGreaterThan(policy.grid.lengthMs);
   });
-});
-
-it("a ledger that breaks an invariant is logged once, and the owner goes on", async () => {
-  const rule = {
-    ...policy,
-    algorithm: "fixed-window" as const,
-    grid: { ...policy.grid, lengthMs: durationMs(1e13) },
-  };
-  const period = { start: 0, end: 1e13 };
-  const postings = [{ ...period, source: "top-up", amount: 2, at: 0, state: "closed", limit: 0 }];
-  const row = {
-    key,
-    policy: rule,
-    claimedBy: "",
-    epoch: 1,
-    penaltyUntil: 0,
-    ledger: { ...period, topUp: 1, postings },
-  };
-  const owner = await createOwnerWith({ [ROW]: packr.pack([SCHEMA, row]) });
-
-  for (const source of ["a.1", "b.1"]) {
-    expect(await send(owner, { rule, source, want: [1] })).toMatchObject({ credit: 1 });
-  }
-  expect(errors).toEqual([{ event: "broken-invariant", rule: policy.name, invariant: "top-up" }]);
 });
 
 describe.each<[string, () => unknown]>([

@@ -61,7 +61,7 @@ export interface UsageResult {
   readonly refunded?: number;
   /**
    * The units that credits or top-ups have paid for, or that have made the balance negative, less those that a refund has
-   * undone.
+   * returned.
    */
   readonly prepaid?: number;
   /** The units of `charge` that neither the plan nor a purchase has covered, less those that were refunded. They are part of `billable`. */

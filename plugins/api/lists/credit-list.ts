@@ -3,7 +3,7 @@
  * changes with every request. Each balance is therefore read from its owner.
  */
 import { isForever } from "../../../shared/forever.ts";
-import { deposit, withdraw } from "../../../shared/owner/billing/balance.ts";
+import { deposit, withdraw } from "../../../shared/owner/credits/balance.ts";
 import type { CreditEntry, CreditPage, ListOptions } from "../../../shared/protocol/list-entries.ts";
 import { epochMs } from "../../../shared/time.ts";
 import {

@@ -3,7 +3,7 @@
  * reservations, and how usage is paid for. Each function returns its input if the row need not change.
  */
 import { getCalendarWindow, getUsageCalendar } from "../../../shared/calendar.ts";
-import type { Figures } from "../../../shared/owner/billing/state.ts";
+import type { Figures } from "../../../shared/owner/account.ts";
 import type { ActionByKind } from "../../../shared/protocol/commands.ts";
 import type { GrantReply, LeaseRequest } from "../../../shared/protocol/messages.ts";
 import type { RulePolicy } from "../../../shared/protocol/policy.ts";

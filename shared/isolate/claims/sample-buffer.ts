@@ -77,7 +77,7 @@ export class SampleBuffer {
       label,
       pop: clients.pop,
       sample,
-      cutoff: clients.knownClaims.cutoffs.get(limits.rule.ruleId, now),
+      cutoff: clients.knownClaims.cutoffs.get(limits.rule.version, now),
     });
     this.spreadSamples.push({ owner, request });
   }

@@ -1,9 +1,9 @@
 /** Reads the part of an account that belongs on the lists of bans, overrides and credits. */
-
 import type { ManualState } from "../../protocol/manual-state.ts";
 import { type EpochMs, NEVER } from "../../time.ts";
 import type { Account } from "../account.ts";
-import { getBalanceExpiry, listHeldCredits } from "../billing/billing.ts";
+import { listHeldCredits } from "../credits/holds.ts";
+import { getBalanceExpiry } from "../credits/transfer-log.ts";
 
 function holdsCredits(account: Account): boolean {
   const { lots = [], owed = 0 } = account.credits ?? {};

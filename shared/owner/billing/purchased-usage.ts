@@ -11,18 +11,13 @@ import { sumCosts } from "../../spending.ts";
 import type { EpochMs } from "../../time.ts";
 import type { Account } from "../account.ts";
 import type { LeaseRecord } from "../leases/leases.ts";
-import { getAlgorithm } from "../quota/algorithms.ts";
-import { getOwnLimit } from "../quota/period-quota.ts";
+import { countUsage, getLimitValue } from "../quota/quota.ts";
 
-/** True if a purchase pays for usage or for a lease. */
+/** True if a purchase pays for usage or for a lease, and the account has usage records. */
 export const spendsPurchase = (account: Account, now: EpochMs): boolean =>
-  Boolean(account.credits ?? account.ledger?.topUp) &&
-  getAlgorithm(account.policy).count(
-    account.usage,
-    account.leases.getPotentialUsage(now),
-    account.policy,
-    now,
-  ) > getOwnLimit(account);
+  (account.credits ?? account.topUp) !== undefined &&
+  account.pluginData !== undefined &&
+  countUsage(account, account.leases.getPotentialUsage(now), now) > getLimitValue(account).limit;
 
 /** Records the isolate's total, and the grants that it does not have to report. */
 export function recordTotal(account: Account, record: LeaseRecord, { usageTotal }: LeaseRequest): void {
@@ -32,5 +27,13 @@ export function recordTotal(account: Account, record: LeaseRecord, { usageTotal 
   if (record.recordsAll || before + total > 0) {
     record.recordedTotal = total + (record.recordsAll ? sumCosts(record.charges) : 0);
     account.unrecordedCost += record.recordedTotal - before;
+  }
+}
+
+/** Records a cost that the owner charges without a report. If a report follows, it corrects the record. */
+export function recordUnreported(account: Account, record: LeaseRecord, cost: number, now: EpochMs): void {
+  if (record.recordedTotal !== undefined && (record.recordsAll ?? spendsPurchase(account, now))) {
+    record.recordedTotal += cost;
+    account.unrecordedCost += cost;
   }
 }

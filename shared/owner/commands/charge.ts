@@ -1,17 +1,18 @@
 /**
- * A charge counts work that is done, so it is never rejected. The part that nothing covers
- * stays in the period's counter as overage. It does not become a debt of later periods, because the application
+ * A charge counts work that is done, so it is never rejected. The period's quota pays first, and then the credits. The
+ * rest stays in the period's counter as overage. It does not become a debt of later periods, because the application
  * bills it from the usage records.
  */
 
-import { ALGORITHMS } from "../../algorithms/table.ts";
 import type { CommandRefusal } from "../../protocol/commands.ts";
 import { getCapacity } from "../../rules/bounds/capacity.ts";
 import { LIMIT_MAX } from "../../rules/parsing/rule-schema.ts";
 import { type EpochMs, later } from "../../time.ts";
 import type { Account } from "../account.ts";
 import { inspectAccount } from "../account-status.ts";
-import { addRollingOverage } from "../billing/billing.ts";
+import { addOverage, countClaimedQuota } from "../billing/overage.ts";
+import { notePrepaid } from "../billing/payments.ts";
+import { chargeAvailableCredits, getBalance, isSpendingCreditsEarly } from "../credits/credits.ts";
 import { advanceAccount, chargeAccount } from "../quota/charges.ts";
 import { countUsage, getOwnLimit, getQuota } from "../quota/quota.ts";
 
@@ -23,15 +24,21 @@ export const validateCharge = (account: Account, cost: number, now: EpochMs): Co
 
 export function applyCharge(account: Account, cost: number, now: EpochMs): void {
   advanceAccount(account, now);
-  const quota = getQuota(account);
-  const used = countUsage(account, [], now) + account.leases.queue.reservedCost;
-  const excess = cost - Math.max(0, (quota.burst ?? getOwnLimit(account)) - used);
+  notePrepaid(account, now);
+  const getCredits = (): number => (account.credits ? getBalance(account.credits) : 0);
+  const { burst = getOwnLimit(account) } = getQuota(account);
+  const covered = Math.max(0, burst - countClaimedQuota(account, now)) + getCredits();
 
+  // Under a limit of 0, a top-up does not pay for new work.
+  account.topUp &&= { ...account.topUp, limit: 0 };
   // A reset forgives the usage of its own millisecond, but not a charge that follows it.
-  const at = later(now, account.forgivenUntil);
-  chargeAccount(account, { at, cost }, now, { rest: excess > 0 ? "overage" : "usage" });
-  if (!ALGORITHMS[quota.algorithm].hasFixedWindows) {
-    addRollingOverage(account, excess, now);
+  chargeAccount(account, { at: later(now, account.forgivenUntil), cost }, now, false);
+  chargeAvailableCredits(account, now);
+  notePrepaid(account, now);
+
+  const overage = cost - covered + getCredits();
+  if (overage > 0) {
+    addOverage(account, overage, now);
   }
 }
 
@@ -39,5 +46,5 @@ export function applyCharge(account: Account, cost: number, now: EpochMs): void 
 export function takeBackLeases(account: Account, now: EpochMs): boolean {
   const { count, lent = 0 } = inspectAccount(account, now);
   const tookLeasedQuota = lent > 0 && count + lent > getCapacity(getQuota(account));
-  return tookLeasedQuota && account.leases.revoke("", now);
+  return (tookLeasedQuota || isSpendingCreditsEarly(account, now)) && account.leases.revoke("", now);
 }

@@ -42,8 +42,7 @@ export function addFindings(
     return reply;
   }
   const name = getAccountName(command);
-  // The real account reports a broken invariant.
-  const copy = new Accounts(() => {});
+  const copy = new Accounts();
   copy.load(name, row);
   // A row does not say which leases are lost.
   for (const [source, record] of copy.get(name)?.leases.all ?? []) {

@@ -5,6 +5,7 @@
 
 import { ALGORITHMS } from "../../algorithms/table.ts";
 import { getCalendarAlignment } from "../../calendar.ts";
+import { FOREVER } from "../../forever.ts";
 import type { ActionByKind } from "../../protocol/commands.ts";
 import { getEntryId } from "../../protocol/entries.ts";
 import { withLimit } from "../../protocol/limit.ts";
@@ -12,29 +13,23 @@ import type { Parcel } from "../../protocol/move.ts";
 import type { RulePolicy } from "../../protocol/policy.ts";
 import { hashVersion } from "../../rules/ids/rule-versions.ts";
 import { sumCosts } from "../../spending.ts";
-import { type EpochMs, later } from "../../time.ts";
+import { type EpochMs, earlier, later } from "../../time.ts";
 import { type Account, getParcel, type WarningRecord } from "../account.ts";
-import {
-  convertTopUp,
-  getDebt,
-  getPeriod,
-  hasPurchases,
-  listHeldCredits,
-  mergeLedgers,
-} from "../billing/billing.ts";
-import { isLogged } from "../queue/expired-slots.ts";
+import { clearOverage } from "../billing/overage.ts";
+import { getDebt } from "../credits/credits.ts";
+import { findChargeEntry } from "../queue/expired-slots.ts";
 import { getAlgorithm } from "../quota/algorithms.ts";
 import { noteAnchor } from "../quota/anchor.ts";
-import { advanceAccount, BY_PLAN, chargeAccount } from "../quota/charges.ts";
+import { advanceAccount, chargeAccount } from "../quota/charges.ts";
 import { getLastExpiry } from "../quota/period-quota.ts";
-import { changeLimit } from "../quota/plan-window.ts";
+import { activateWindow } from "../quota/plan-window.ts";
 import { countUsage, getPeriodEnd, getUsedQuota } from "../quota/quota.ts";
 import { rearmWarnings } from "../quota/warning-records.ts";
 import { decodeRow } from "../row.ts";
 import { addKeys, addPeers, describeEntries, isCopy, markOriginal, mergeEntries } from "./copies.ts";
 import { countAlike, pickFields } from "./fields.ts";
 import { ADOPTED_COUNT, ARRIVED, listNotes, markSeen, readAmount, writeNotes } from "./notes.ts";
-import { dropKnownTopUps, receiveCredits } from "./purchases.ts";
+import { depositCredits, mergeCreditPeriods, mergeTopUps, takeNewTopUps } from "./purchases.ts";
 
 const getCountId = (hash: string): string => hashVersion(`count.${hash}`);
 
@@ -57,31 +52,21 @@ export function arrive(
 
   // These steps depend on what the account had before the move.
   const isAlike = countAlike(account.policy, arriving.policy);
-  dropKnownTopUps(account, arriving, now);
-  const { policy } = arriving;
-  const unit = account.policy.windows
-    ? policy.calendar?.unit
-    : (policy.windows?.[1] ?? policy.calendar?.unit);
-  const keepsWindow = isAlike && unit === policy.calendar?.unit;
-  const heldCredits = listHeldCredits(arriving);
-  const converted = keepsWindow ? [] : convertTopUp(arriving, now);
-  if (isAlike && !policy.windows !== !account.policy.windows) {
-    changeLimit(arriving, { policy: { ...policy, windows: account.policy.windows } }, now, unit);
+  if (isAlike && arriving.policy.windows && !account.policy.windows) {
+    const { policy } = arriving;
+    activateWindow(arriving, { policy: { ...policy, windows: undefined } }, now, policy.windows?.[1]);
   }
   const isReturn = account.away !== undefined && parcel.to.recalls === account.away.at;
   const counter = isAlike ? chooseCounter(account, arriving, isReturn, now) : { isTaken: false, added: 0 };
   const hasLatestRequest =
     arriving.away !== undefined || (account.away === undefined && account.claimedBy !== "");
-  const { ledger: ownLedger, autoBan: ownAutoBan } = account;
+  const { credits: ownCredits, autoBan: ownAutoBan } = account;
   const wasAway = account.away !== undefined;
+  const topUp = takeNewTopUps(account, arriving, now);
 
   mergeBanAndOverride(account, arriving, parcel, isReturn, isFinal, now);
-  changeLimit(account, {}, now, isAlike ? unit : undefined);
-  // A new anchor would drop an empty balance whose postings have not arrived yet.
-  if (!counter.isTaken && account.policy.calendar?.anchor === undefined) {
-    noteAnchor(account, arriving.policy, now);
-  }
-  const hasCredits = receiveCredits(account, arriving, heldCredits, now);
+  activateWindow(account, {}, now, isAlike ? arriving.policy.calendar?.unit : undefined);
+  const hasCredits = depositCredits(account, arriving, now);
   addKeys(account, arriving.idempotency ?? [], now);
   account.autoBan = ownAutoBan;
   if (!hasLatestRequest) {
@@ -90,27 +75,34 @@ export function arrive(
 
   if (counter.isTaken) {
     takeCounter(account, arriving, isReturn, now);
+  } else if (account.policy.calendar?.anchor === undefined) {
+    noteAnchor(account, arriving.policy, now);
   }
   // If two accounts have crossed, this one still has to deliver its own parcel, and to fetch it back. Its entries are
   // no copies of that parcel's, because the same ones may just have returned.
   const ownParcel = getParcel(account, now);
   account.away = ownParcel && account.away;
   account.parcel = ownParcel && { ...ownParcel, entryIds: [] };
-
-  const { isTaken, added } = counter;
-  const addsOwnUsage = added > 0 && !isReturn;
-  mergeLedgers(account, arriving, parcel.to.place, { isAlike, isTaken, addsOwnUsage, converted }, now);
-  // The account's own ledger has decided who pays for its usage.
-  if (added > 0) {
-    chargeAccount(account, { at: now, cost: added }, now, { rest: "usage", ...(ownLedger && BY_PLAN) });
+  if (counter.added > 0) {
+    chargeAccount(account, { at: now, cost: counter.added }, now, false);
   }
+
+  const merge = { ownCredits, isAlike, isTaken: counter.isTaken };
+  mergeCreditPeriods(account, hasCredits ? arriving : undefined, merge, now);
+  mergeTopUps(account, arriving, topUp, parcel.to.place, merge, now);
   // An address that was left has only outdated records, except about the credits that have waited there.
   if (arriving.away === undefined || hasCredits) {
-    mergeWarnings(account, arriving, { wasAway, isAlike, isTaken }, now);
+    mergeWarnings(account, arriving, { wasAway, isAlike, isTaken: counter.isTaken }, now);
+  }
+
+  // A refund in a later period of this account must not cancel the overage of a longer window.
+  const overageEnd = isAlike ? FOREVER : getPeriodEnd(account.policy, now);
+  for (const record of (counter.isTaken ? arriving.overage : clearOverage(arriving)) ?? []) {
+    account.overage = [...(account.overage ?? []), { ...record, end: earlier(record.end, overageEnd) }];
   }
 
   // The rule may have been renamed since this address was last used.
-  changeLimit(account, { policy: { ...account.policy, name: parcel.to.policy.name } }, now);
+  activateWindow(account, { policy: { ...account.policy, name: parcel.to.policy.name } }, now);
   account.claimedBy ||= arriving.claimedBy;
   account.commandedAt = later(account.commandedAt, arriving.commandedAt);
   addPeers(account, [{ ...from, movedAt: at }]);
@@ -159,14 +151,11 @@ function mergeWarnings(
 ): void {
   // Purchases at the other address may have outdated this account's records.
   account.warned = account.warned.filter(({ limit }) => !wasAway || (limit > 0 && !isTaken));
-  if (hasPurchases(arriving)) {
-    rearmWarnings(account, now);
-  }
+  rearmWarnings(account, now);
 
   const ended = (record: WarningRecord): WarningRecord =>
     isAlike || record.limit === 0 ? record : { ...record, until: now };
   account.warned = [...account.warned, ...arriving.warned.map(ended)];
-  account.warnedUnder = arriving.warnedUnder;
   account.purchase = arriving.purchase ?? account.purchase;
 }
 
@@ -255,10 +244,7 @@ function takeWindow(policy: RulePolicy, arriving: RulePolicy, now: EpochMs): Rul
     return policy;
   }
 
-  // An anchor is a local time. In another zone, the next call has to correct it, whatever came before.
-  const { unit, timeZone } = policy.calendar;
-  const { anchor, timeZone: earlierZone } = arriving.calendar;
-  const calendar = { ...(timeZone === earlierZone ? arriving.calendar : { anchor }), unit, timeZone };
+  const calendar = { ...arriving.calendar, unit: policy.calendar.unit, timeZone: policy.calendar.timeZone };
   return { ...policy, calendar, grid: getCalendarAlignment(calendar, now) };
 }
 
@@ -270,7 +256,7 @@ function shiftUsage(account: Account, arriving: Account, sourceEnd: EpochMs, now
 
   const { queue } = account.leases;
   const isCounted = (at: EpochMs): boolean =>
-    isLogged(arriving, at) && getPeriodEnd(arriving.policy, at) === sourceEnd;
+    findChargeEntry(arriving, at) >= 0 && getPeriodEnd(arriving.policy, at) === sourceEnd;
   queue.expired = queue.expired.map((slot) => (isCounted(slot.at) ? { ...slot, at: now } : slot));
 
   account.usage = arriving.usage.filter(
@@ -284,13 +270,9 @@ function shiftUsage(account: Account, arriving: Account, sourceEnd: EpochMs, now
     at = getPeriodEnd(policy, at);
   }
 
-  // A top-up lasts at least until this account's period ends.
-  const { carried, ledger } = arriving;
-  const source = { since: getPeriod(arriving, now).start, until: sourceEnd };
-  const { since = source.since, until } = carried && carried.amount + carried.topUp > 0 ? carried : source;
-  const end = getPeriodEnd(policy, now);
-  const topUp = until > end ? (ledger?.topUp ?? 0) : 0;
-  account.carried = until === end ? undefined : { amount, topUp, at: now, since, until };
+  const until = arriving.carried?.until ?? sourceEnd;
+  const topUp = arriving.topUp?.amount ?? 0;
+  account.carried = until === getPeriodEnd(policy, now) ? undefined : { amount, topUp, at: now, until };
 }
 
 /** Keeps a later move from adding the source's count and automatic ban again. */

@@ -26,17 +26,14 @@ import {
   NEVER,
 } from "../../time.ts";
 import { Account, getParcel, getUsedAt } from "../account.ts";
-import {
-  addHeldCredits,
-  encodePurchases,
-  getCreditsExpiry,
-  hasPurchases,
-  listOrigins,
-  splitLedger,
-  updateTransferLog,
-} from "../billing/billing.ts";
+import { notePrepaid } from "../billing/payments.ts";
 import { chargeUnreported } from "../commands/adjustments.ts";
 import { listRecords } from "../commands/idempotency.ts";
+import { chargeCredits, getCreditsExpiry } from "../credits/credits.ts";
+import { addHeldCredits } from "../credits/holds.ts";
+import { encodePurchases } from "../credits/purchase-records.ts";
+import { isCreditRecord } from "../credits/transfer.ts";
+import { listOrigins, updateTransferLog } from "../credits/transfer-log.ts";
 import { getAccountExpiry } from "../leases/lease-requests.ts";
 import { LeaseTable } from "../leases/leases.ts";
 import { getLateSettlementEnd } from "../queue/expired-slots.ts";
@@ -55,7 +52,6 @@ import {
 } from "./copies.ts";
 import { countAlike, getWindowLength, pickFields, takesPurchases } from "./fields.ts";
 import { ADOPTED_SUM, ADOPTED_TOP_UP } from "./notes.ts";
-import { isCreditRecord } from "./transfer.ts";
 
 /** Isolates look for the count of a window of at least this length at its earlier address. */
 const LONG_WINDOW_MS = 86_400_000;
@@ -84,7 +80,7 @@ export function depart(
   if (getParcel(account, now) !== undefined) {
     return undefined;
   }
-  const { away, credits, ledger, transfers, policy } = account;
+  const { away, credits, topUp, transfers, policy } = account;
   if (transfers?.outgoing !== undefined) {
     return "cannot-move";
   }
@@ -92,7 +88,7 @@ export function depart(
   // An address that has been left sends only what has reached it since.
   const entries = listLeavingEntries(account, to, now);
   const takesCredits = credits !== undefined && takesPurchases(to.policy) && transfers?.copy === undefined;
-  const takesTopUp = Boolean(ledger?.topUp) && takesPurchases(to.policy);
+  const takesTopUp = topUp !== undefined && takesPurchases(to.policy);
   const hasOriginal = [entries.ban, entries.override].some((entry) => entry && !isCopy(entry));
   if (away !== undefined && !takesCredits && !takesTopUp && !hasOriginal) {
     if (retires) {
@@ -110,20 +106,18 @@ export function depart(
 
   // Otherwise isolates could spend the same quota here and at the destination.
   account.leases.revoke("", now);
-  const takesTopUpHolds = hasPurchases(account) && takesPurchases(to.policy);
-  const moving = pack(account, credits === undefined ? isAlike || takesTopUpHolds : takesCredits, now);
-  [account.ledger, moving.ledger] = account.ledger
-    ? splitLedger(account.ledger, takesCredits, takesPurchases(to.policy))
-    : [];
+  const moving = pack(account, credits === undefined ? isAlike : takesCredits, now);
   if (takesCredits) {
     withdrawCredits(account, moving, to.place, at, now);
   } else {
     moving.credits = undefined;
   }
   if (takesTopUp) {
+    account.topUp = undefined;
     account.carried &&= { ...account.carried, topUp: 0 };
     account.notes = account.notes?.filter(([, type]) => type !== ADOPTED_TOP_UP && type !== ADOPTED_SUM);
   } else {
+    moving.topUp = undefined;
     moving.carried &&= { ...moving.carried, topUp: 0 };
   }
   account.idempotency = account.idempotency && toMovedKeys(listRecords(account, now));
@@ -156,12 +150,14 @@ function pack(account: Account, takesReservations: boolean, now: EpochMs): Accou
   // The copy has no leases, so its log needs the usage that only they show.
   advanceAccount(account, now);
   chargeUnreported(account, Number.POSITIVE_INFINITY, now);
+  notePrepaid(account, now);
   noteOwnEntries(account, now);
 
   const empty = new Account({ rule: account.policy, key: account.key });
   const moving = Object.assign(empty, pickFields(account, "counter", "merged"), { leases: new LeaseTable() });
   // The account expires as long after its last request or claim as it would have here.
   moving.commandedAt = later(getUsedAt(account), earlier(account.announced.claimedUntil, now));
+  account.overage = undefined;
   if (takesReservations) {
     const { queue } = account.leases;
     moving.leases.queue.all = queue.all.filter(({ isNotified }) => isNotified);
@@ -169,6 +165,9 @@ function pack(account: Account, takesReservations: boolean, now: EpochMs): Accou
     queue.all = queue.all.filter(({ isNotified }) => !isNotified);
     queue.expired = [];
   }
+
+  // This returns the credits that have stood in for unused leases.
+  chargeCredits(moving, now);
   return moving;
 }
 

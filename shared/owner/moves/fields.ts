@@ -23,6 +23,7 @@ type StayingField =
   | "pluginData"
   | "unrecorded"
   | "unrecordedCost"
+  | "endedTopUp"
   | "samples"
   | "waiting"
   | "announced"
@@ -57,10 +58,10 @@ const FATES = {
   manualBan: "merged",
   override: "merged",
   lastRequest: "merged",
-  ledger: "merged",
+  topUp: "merged",
+  overage: "merged",
   credits: "merged",
   warned: "merged",
-  warnedUnder: "merged",
   purchase: "merged",
   transfers: "merged",
   idempotency: "merged",

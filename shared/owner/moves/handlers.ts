@@ -24,7 +24,7 @@ const describeAnnounced = (account: Account, now: EpochMs): string =>
   JSON.stringify([
     getManualState(account, now),
     getBannedUntil(account),
-    account.ledger?.topUp || 0,
+    account.topUp,
     account.credits?.lots,
   ]);
 

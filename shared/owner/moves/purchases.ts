@@ -1,17 +1,26 @@
-/** Adds what an arriving account has bought: its credits with their reservations, and the top-ups that are new here. */
+/** Adds what an arriving account has bought: its credits with their reservations and periods, and its top-ups. */
 
-import type { Lots } from "../../protocol/credits.ts";
+import { getAlignmentAt } from "../../calendar.ts";
+import type { Place } from "../../protocol/move.ts";
 import { hashVersion } from "../../rules/ids/rule-versions.ts";
 import { LIMIT_MAX } from "../../rules/parsing/rule-schema.ts";
-import { type EpochMs, NEVER } from "../../time.ts";
+import { type EpochMs, earlier, windowAt, windowStart } from "../../time.ts";
 import type { Account, StoredRecord } from "../account.ts";
-import { openCredits, updateTransferLog, withdraw } from "../billing/billing.ts";
+import { countClaimedQuota } from "../billing/overage.ts";
+import { applyTopUp } from "../commands/adjustments.ts";
 import { getMovedId, listRecords } from "../commands/idempotency.ts";
+import { appendLots, deposit, withdraw } from "../credits/balance.ts";
+import { acceptCounter, openCredits } from "../credits/credits.ts";
+import { listHeldCredits } from "../credits/holds.ts";
+import type { CreditPeriod, Credits } from "../credits/state.ts";
+import { depositTransfer } from "../credits/transfer.ts";
+import { updateTransferLog } from "../credits/transfer-log.ts";
+import { getLastExpiry } from "../quota/period-quota.ts";
+import { getOwnLimit, getPeriodEnd, getTopUpExpiry } from "../quota/quota.ts";
 import { ADOPTED_SUM, ADOPTED_TOP_UP, deleteNote, listNotes, readAmount, writeNotes } from "./notes.ts";
-import { depositTransfer } from "./transfer.ts";
 
 /** Deposits the balance, and takes over the reservations. Returns false if no credits have arrived. */
-export function receiveCredits(account: Account, arriving: Account, held: Lots, now: EpochMs): boolean {
+export function depositCredits(account: Account, arriving: Account, now: EpochMs): boolean {
   const { outgoing, received = [] } = arriving.transfers ?? {};
   const { known = [], copy, isOpen } = account.transfers ?? {};
   let hasCredits = false;
@@ -27,38 +36,96 @@ export function receiveCredits(account: Account, arriving: Account, held: Lots, 
   const { queue } = account.leases;
   const { all, expired } = arriving.leases.queue;
   const slots = all.filter(({ ticket }) => queue.find(ticket) === undefined);
-  queue.all = [...queue.all, ...slots];
+  queue.all = [...queue.all, ...slots.map((slot) => (hasCredits ? slot : { ...slot, credits: undefined }))];
   queue.expired = [...queue.expired, ...expired].sort((a, b) => a.at - b.at);
 
   // The transfer includes the credits that the reservations hold.
-  for (const { amount, until } of hasCredits ? held : []) {
+  for (const { amount, until } of hasCredits ? listHeldCredits(arriving) : []) {
     const credits = openCredits(account, undefined, now);
     account.credits = until > now ? { ...credits, ...withdraw(credits, amount, until) } : credits;
-  }
-  if (hasCredits) {
-    const { spent, warned, skipped } = arriving.credits ?? {};
-    account.credits &&= { ...account.credits, spent, warned, skipped };
   }
   return hasCredits;
 }
 
-const getTopUpExpiry = ({ ledger }: Account): EpochMs => ledger?.end ?? NEVER;
+interface PeriodMerge {
+  /** The account's credits before the move. */
+  readonly ownCredits: Credits | undefined;
+  readonly isAlike: boolean;
+  /** True if the account now has the arriving counter. */
+  readonly isTaken: boolean;
+}
+
+/**
+ * Takes over the record of what credits have paid for, so that refunds and settlements still return them.
+ * @param arriving `undefined` if it has brought no credits
+ */
+export function mergeCreditPeriods(
+  account: Account,
+  arriving: Account | undefined,
+  { ownCredits, isAlike, isTaken }: PeriodMerge,
+  now: EpochMs,
+): void {
+  const { policy, credits } = account;
+  if (credits === undefined) {
+    return;
+  }
+
+  // Each current period goes on until the end of this account's window.
+  const alignment = getAlignmentAt(policy, now);
+  const [start, end] = [windowStart(alignment, windowAt(alignment, now)), getPeriodEnd(policy, now)];
+  const continuePeriod = (period: CreditPeriod, keepsCount: boolean): CreditPeriod =>
+    period.end <= now || (period.end === end && keepsCount)
+      ? period
+      : {
+          ...period,
+          start: earlier(period.start, start),
+          end,
+          own: keepsCount ? period.own : period.counted,
+        };
+
+  const all = [
+    ...(ownCredits?.periods ?? []).map((period) => continuePeriod(period, true)),
+    ...(arriving?.credits?.periods ?? []).map((period) => continuePeriod(period, isAlike)),
+  ];
+  const byEnd = Map.groupBy(all.length > 0 ? all : credits.periods, (period) => period.end);
+  const periods = Array.from(byEnd.values(), (group) => group.reduce(joinPeriods)).sort(
+    (a, b) => a.end - b.end,
+  );
+  const { spent, warned } = arriving?.credits ?? credits;
+  account.credits = { ...credits, periods, spent, warned };
+
+  // Only a counter that arrives with its own periods is exactly what those have paid for.
+  if (!isTaken || arriving === undefined || ownCredits !== undefined) {
+    account.usage = account.usage.filter(({ at }) => getLastExpiry(policy, at) > now);
+    acceptCounter(account, false);
+  }
+}
+
+const joinPeriods = (one: CreditPeriod, other: CreditPeriod): CreditPeriod => ({
+  ...one,
+  start: earlier(one.start, other.start),
+  logged: one.logged + other.logged,
+  counted: one.counted + other.counted,
+  own: one.own + other.own,
+  paid: appendLots(one.paid, other.paid),
+  noted: (one.noted ?? 0) + (other.noted ?? 0),
+});
 
 const getTopUpId = (account: Account): string =>
   hashVersion(`top-up.${account.key}.${getTopUpExpiry(account)}`);
 
 /** Splits the top-ups by the address at which they were bought. Only older rows have copies from another. */
 function listTopUps(account: Account, now: EpochMs): StoredRecord[] {
-  const amount = (account.ledger?.topUp ?? 0) - readAmount(account, ADOPTED_SUM, now);
+  const amount = (account.topUp?.amount ?? 0) - readAmount(account, ADOPTED_SUM, now);
   const own: StoredRecord[] =
     amount > 0 ? [[getTopUpId(account), ADOPTED_TOP_UP, amount, getTopUpExpiry(account)]] : [];
   return [...own, ...listNotes(account, ADOPTED_TOP_UP, now)];
 }
 
-/** Lowers the arriving top-ups to the part that the account lacks. Call this before the idempotency keys are merged. */
-export function dropKnownTopUps(account: Account, arriving: Account, now: EpochMs): void {
-  if (!arriving.ledger?.topUp) {
-    return;
+/** Returns the part of the arriving top-ups that the account lacks. Call this before the idempotency keys are merged. */
+export function takeNewTopUps(account: Account, arriving: Account, now: EpochMs): number {
+  if (arriving.topUp === undefined) {
+    return 0;
   }
 
   const known = new Map(listTopUps(account, now).map(([id, , amount]) => [id, amount]));
@@ -80,6 +147,35 @@ export function dropKnownTopUps(account: Account, arriving: Account, now: EpochM
   }
 
   const total = [...added, ...doubled].reduce((sum, amount) => sum + amount, 0);
-  const topUp = Math.max(0, Math.min(total, LIMIT_MAX - (account.ledger?.topUp ?? 0)));
-  arriving.ledger = { ...arriving.ledger, topUp };
+  return Math.max(0, Math.min(total, LIMIT_MAX - (account.topUp?.amount ?? 0)));
+}
+
+/** Under a window of another length, what is left of the top-ups becomes credits that expire when those would have. */
+export function mergeTopUps(
+  account: Account,
+  arriving: Account,
+  amount: number,
+  place: Place,
+  { isAlike, isTaken }: PeriodMerge,
+  now: EpochMs,
+): void {
+  const { hashId, owners, keyId } = place;
+  const stamp = { by: "code", at: now, hashId, owners, keyId };
+  if (isAlike && amount > 0) {
+    // `applyTopUp` would charge the credits under a limit without the top-up, which makes what they have paid for final.
+    const { topUp } = arriving;
+    if (isTaken && account.topUp === undefined && amount === topUp?.amount) {
+      account.topUp = { ...topUp, at: now, stamp: topUp.stamp && stamp };
+      return;
+    }
+    applyTopUp(account, amount, stamp, now, Math.min(amount, arriving.topUp?.spent ?? 0));
+    return;
+  }
+
+  const unspent = Math.min(amount, getOwnLimit(arriving) - countClaimedQuota(arriving, now));
+  if (unspent > 0) {
+    const credits = openCredits(account, stamp, now);
+    const until = arriving.carried?.until ?? getTopUpExpiry(arriving);
+    account.credits = { ...credits, ...deposit(credits, [{ amount: unspent, until }], now) };
+  }
 }

@@ -1,3 +1,9 @@
+/**
+ * Reservations that were not settled in time. The owner charges them in full, because their callers may have
+ * crashed. A caller may also be slow, as the stream of a language model is. So the owner remembers each
+ * charge, and a late settlement corrects it once.
+ */
+import { ALGORITHMS } from "../../algorithms/table.ts";
 import { SLOT_HOLD_MAX } from "../../rules/bounds/lease-limits.ts";
 import { after, type DurationMs, durationMs, type EpochMs, later, NEVER } from "../../time.ts";
 import type { Account } from "../account.ts";
@@ -13,11 +19,14 @@ const LATE_SETTLEMENT_MIN: DurationMs = durationMs(86_400_000);
  */
 export const EXPIRED_SLOTS_MAX = 1_024;
 
-function getDeadline({ policy, ledger }: Account, chargedAt: EpochMs): EpochMs {
-  // With purchases, a charge is dated to the period of its grant, which can end a whole hold before the expiry.
-  const expiredAt = ledger ? after(chargedAt, SLOT_HOLD_MAX) : chargedAt;
-  return after(expiredAt, durationMs(Math.max(LATE_SETTLEMENT_MIN, getReportWindow(policy))));
-}
+/** With credits, a charge is dated to the period of its grant, which can end this long before the expiry. */
+const BACKDATING_MAX: DurationMs = SLOT_HOLD_MAX;
+
+const getDeadline = ({ policy, credits }: Account, expiredAt: EpochMs): EpochMs =>
+  after(
+    expiredAt,
+    durationMs(Math.max(LATE_SETTLEMENT_MIN, getReportWindow(policy)) + (credits ? BACKDATING_MAX : 0)),
+  );
 
 /** Adds newly expired reservations, and forgets those that can no longer be settled. */
 export function rememberExpiredSlots(account: Account, slots: readonly ExpiredSlot[], now: EpochMs): void {
@@ -48,8 +57,27 @@ export function takeExpiredSlot({ leases: { queue } }: Account, ticket: string):
   return slot;
 }
 
-/** Whether the log still has a charge from the time `chargedAt`. Windows that an edit has added date it earlier. */
-export function isLogged({ usage, policy, forgivenUntil }: Account, chargedAt: EpochMs): boolean {
-  const mayBeEarlier = policy.windows !== undefined && chargedAt >= forgivenUntil;
-  return usage.some(({ at, spanMs = 0 }) => at - spanMs <= chargedAt && (at >= chargedAt || mayBeEarlier));
+/** Returns the index of the log entry that contains the time `chargedAt`, or -1. */
+export const findChargeEntry = ({ usage }: Account, chargedAt: EpochMs): number =>
+  usage.findIndex(({ at, spanMs = 0 }) => at >= chargedAt && at - spanMs <= chargedAt);
+
+/**
+ * Subtracts `cost` from the log entry that contains the time `chargedAt`. Does nothing if that entry has
+ * expired, so that a charge from an earlier window never frees quota in the current one.
+ */
+export function reduceCharge(account: Account, chargedAt: EpochMs, cost: number): void {
+  const { usage, policy } = account;
+  const index = findChargeEntry(account, chargedAt);
+  const entry = usage[index];
+  if (entry === undefined) {
+    return;
+  }
+  // With an even refill, log entries are in units of cost × window.
+  const remaining =
+    entry.cost - cost * (ALGORITHMS[policy.algorithm].refillsEvenly ? policy.grid.lengthMs : 1);
+  if (remaining > 0) {
+    usage[index] = { ...entry, cost: remaining };
+  } else {
+    usage.splice(index, 1);
+  }
 }

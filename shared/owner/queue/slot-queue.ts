@@ -18,6 +18,7 @@
  */
 
 import { SLOT_WAIT_MAX } from "../../protocol/commands.ts";
+import type { Lots } from "../../protocol/credits.ts";
 import type { StatedLimit } from "../../protocol/messages.ts";
 import { SLOT_HOLD_MAX } from "../../rules/bounds/lease-limits.ts";
 import { RESPONSE_TIME_MAX } from "../../rules/costs/response-cost.ts";
@@ -66,6 +67,8 @@ export interface QueueSlot {
    * without a charge.
    */
   isNotified: boolean;
+  /** The credits that pay for the reservation (`credits/holds.ts`). Only a notified slot has any. */
+  credits?: Lots | undefined;
   /**
    * The limit of the caller's request. It is not stored, so it is missing after a restart until the caller asks again.
    */
@@ -92,6 +95,8 @@ export interface ExpiredSlot {
   readonly cost: number;
   /** The time of its charge. */
   readonly at: EpochMs;
+  /** The part of the cost that credits or top-ups have paid for. Only a late settlement puts it on an invoice. */
+  readonly prepaid?: number | undefined;
 }
 
 /** A reservation that has left the queue, with the part of its cost to charge, and the time of that charge. */
@@ -265,11 +270,13 @@ export class SlotQueue {
 
   /**
    * Drops the reservations without a charge. Waiting callers keep their positions.
-   * @param kept the tickets of the reservations to keep
+   * @param keepsPaid true to keep the reservations that hold credits, and the expired ones, which may have spent some
    */
-  clearReservations(kept: ReadonlySet<unknown>): void {
-    this.all = this.all.filter((slot) => isWaiting(slot) || kept.has(slot.ticket));
-    this.expired = this.expired.filter((slot) => kept.has(slot.ticket));
+  clearReservations(keepsPaid: boolean): void {
+    if (!keepsPaid) {
+      this.expired = [];
+    }
+    this.all = this.all.filter((slot) => isWaiting(slot) || (keepsPaid && slot.credits !== undefined));
   }
 
   /** Removes expired slots. Returns the reservations that were never settled, which must be charged. */
@@ -283,26 +290,17 @@ export class SlotQueue {
         slot.heldAt = NEVER;
       }
     }
-    if (this.all.length === 0) {
-      return [];
+    const expired = this.all.filter((slot) => getSlotExpiry(slot) <= now);
+    if (expired.length > 0) {
+      this.all = this.all.filter((slot) => !expired.includes(slot));
     }
-    const overdue = this.takeOverdue(now);
-    this.all = this.all.filter((slot) => getSlotExpiry(slot) > now);
-    return overdue;
-  }
-
-  /** Removes and returns the reservations whose callers have not settled them in time, in the order of their expiry. */
-  takeOverdue(now: EpochMs): readonly EndedSlot[] {
-    const isOverdue = (slot: QueueSlot): boolean => slot.isNotified && getReservationExpiry(slot) <= now;
-    const overdue = this.all
-      .filter(isOverdue)
-      .sort((a, b) => getReservationExpiry(a) - getReservationExpiry(b));
-    this.all = this.all.filter((slot) => !isOverdue(slot));
-    return overdue.map((slot) => ({
-      slot,
-      at: getChargeTime(slot, getReservationExpiry(slot)),
-      cost: slot.cost,
-    }));
+    return expired
+      .filter(({ isNotified }) => isNotified)
+      .map((slot) => ({
+        slot,
+        at: getChargeTime(slot, getReservationExpiry(slot)),
+        cost: slot.cost,
+      }));
   }
 
   /** Grants slots in queue order, for as long as each fits under its own limit. */

@@ -80,16 +80,13 @@ export interface CountingAlgorithm {
 export const listExpiries = ({ calendar, windows }: RulePolicy, at: EpochMs): EpochMs[] =>
   calendar && windows ? windows.map((unit) => getCalendarWindow({ ...calendar, unit }, at).end) : [];
 
-/** Entries with the same result count alike under all of those plans. It is 0 if usage at `at` counts under none. */
-export const sumRemainingMs = (policy: RulePolicy, at: EpochMs, now: EpochMs): number =>
-  listExpiries(policy, at).reduce((sum, end) => sum + Math.max(0, end - now), 0);
-
 /** Keeps usage while it counts under any plan, and merges the entries that count alike under all plans. */
 function addToSharedLog(usage: Spending[], spending: Spending, policy: RulePolicy, now: EpochMs): void {
-  const getRank = (at: EpochMs): number => sumRemainingMs(policy, at, now);
+  const sumRemainingMs = (at: EpochMs): number =>
+    listExpiries(policy, at).reduce((sum, end) => sum + Math.max(0, end - now), 0);
   for (const entry of [...usage.splice(0), spending]) {
-    if (getRank(entry.at) > 0) {
-      insertSpending(usage, entry, getRank);
+    if (sumRemainingMs(entry.at) > 0) {
+      insertSpending(usage, entry, sumRemainingMs);
     }
   }
 }
@@ -162,21 +159,28 @@ function createWindowAlgorithm(getExpiry: (at: EpochMs, policy: RulePolicy) => E
  * Splits usage into parts, each dated to the time at which it fits. Cost above the limit is debt, which is
  * paid from at most DEBT_FACTOR_MAX later windows. The caller must add each part to `usage` before it reads the
  * next.
+ * @param reserved the part of the limit that open reservations hold
  */
 export function* splitIntoInstallments(
   usage: readonly Spending[],
   { at, cost }: Spending,
   quota: ClientQuota,
-  limit: number,
+  reserved: number,
 ): Iterable<Spending> {
-  const { count, whenAtMost } = getAlgorithm(quota);
-  const immediate = Math.min(cost, Math.max(0, limit - count(usage, [], quota, at)));
+  const { count: counted, whenAtMost: fallsTo } = getAlgorithm(quota);
+  const others = reserved > 0 ? [{ at, cost: reserved }] : [];
+  const immediate = Math.min(cost, Math.max(0, quota.limit - counted(usage, others, quota, at)));
   if (immediate > 0) {
     yield { at, cost: immediate };
   }
-  for (let rest = Math.min(cost - immediate, DEBT_FACTOR_MAX * limit); rest > 0; rest -= limit) {
-    const part = Math.min(rest, limit);
-    yield { at: whenAtMost(limit - part, usage, [], quota, at), cost: part };
+  const laterLimit = quota.limit - (quota.purchased ?? 0);
+  for (
+    let remaining = Math.min(cost - immediate, DEBT_FACTOR_MAX * laterLimit);
+    remaining > 0;
+    remaining -= laterLimit
+  ) {
+    const part = Math.min(remaining, laterLimit);
+    yield { at: fallsTo(laterLimit - part, usage, others, quota, at), cost: part };
   }
 }
 
@@ -313,7 +317,7 @@ const COUNTING: Readonly<Record<Algorithm, CountingAlgorithm>> = {
 
 export const getAlgorithm = ({ algorithm }: RulePolicy): CountingAlgorithm => COUNTING[algorithm];
 
-/** Removes `cost` from the entries of a sliding window or a bucket that are closest to the time `chargedAt`, and that still count. */
+/** Removes `cost` from the usage entries that are closest to the time `chargedAt`, and that still count. */
 export function refundUsageAt(
   usage: Spending[],
   { at: chargedAt, cost }: Spending,
@@ -321,7 +325,9 @@ export function refundUsageAt(
   now: EpochMs,
 ): void {
   const { refillsEvenly } = ALGORITHMS[quota.algorithm];
-  const counts = (at: EpochMs): boolean => refillsEvenly || after(at, quota.grid.lengthMs) > now;
+  const { getLeaseMs } = getAlgorithm(quota);
+  const counts = (at: EpochMs): boolean =>
+    refillsEvenly || listExpiries(quota, at).reduce(later, after(at, getLeaseMs(quota, at))) > now;
   // A bucket's log has no entry for a charge that it has never seen, or has merged long ago.
   const getRefillMs = (): number => ((quota.burst ?? quota.limit) / quota.limit + 1) * quota.grid.lengthMs;
   const hasRefilled = refillsEvenly && now - chargedAt > getRefillMs() && !usage.some(({ isDebt }) => isDebt);
@@ -365,7 +371,7 @@ export function cancelUsage(usage: Spending[], { at, cost }: Spending, quota: Cl
 }
 
 /** Removes an amount from these entries of the log, in their order. */
-function removeCost(usage: Spending[], entries: readonly Spending[], amount: number): void {
+export function removeCost(usage: Spending[], entries: readonly Spending[], amount: number): void {
   let remaining = amount;
   for (const entry of entries) {
     if (remaining <= 0) {
@@ -374,5 +380,21 @@ function removeCost(usage: Spending[], entries: readonly Spending[], amount: num
     const rest = entry.cost > remaining ? [{ ...entry, cost: entry.cost - remaining }] : [];
     usage.splice(usage.lastIndexOf(entry), 1, ...rest);
     remaining -= entry.cost;
+  }
+}
+
+/** Removes `cost` from the newest usage entries. */
+export function refundUsage(usage: Spending[], cost: number, policy: RulePolicy): void {
+  // With an even refill, log entries are in units of cost × window.
+  let remaining = ALGORITHMS[policy.algorithm].refillsEvenly ? cost * policy.grid.lengthMs : cost;
+  while (remaining > 0) {
+    const last = usage.pop();
+    if (last === undefined) {
+      return;
+    }
+    if (last.cost > remaining) {
+      usage.push({ ...last, cost: last.cost - remaining });
+    }
+    remaining -= last.cost;
   }
 }

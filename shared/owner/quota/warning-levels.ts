@@ -4,10 +4,9 @@ import type { RulePolicy } from "../../protocol/policy.ts";
 import { getCapacity } from "../../rules/bounds/capacity.ts";
 import type { EpochMs } from "../../time.ts";
 import type { Account } from "../account.ts";
-import { omitReservations } from "../billing/billing.ts";
 import { getAlgorithm } from "./algorithms.ts";
-import { getBaseQuota, omitSuspension } from "./period-quota.ts";
-import { getQuota, getRequestLimit, omitCharges } from "./quota.ts";
+import { getBaseQuota } from "./period-quota.ts";
+import { getRequestLimit, getShownQuota, isSuspended, omitCharges } from "./quota.ts";
 
 /** A level of `warn_remaining` has this added, which puts it above every level of `warn_at`. */
 export const REMAINING_OFFSET = 2;
@@ -22,23 +21,26 @@ export interface Usage {
 export const getRemaining = ({ used, limit }: Usage): number => Math.max(0, limit - used);
 
 /** The limit in force, without purchases. */
-export const getPlanLimit = (account: Account): number => getCapacity(getBaseQuota(omitSuspension(account)));
+export const getPlanLimit = (account: Account): number => getCapacity(getBaseQuota(account));
 
-/** An account that has left has its credits elsewhere. */
-export const isWatched = ({ policy, away }: Account): boolean =>
-  (policy.warnAt ?? policy.warnRemaining) !== undefined && away?.isNeeded !== true;
+/** A suspended client has not used its quota, and an account that has left has its credits elsewhere. */
+export const isPaused = (account: Account): boolean =>
+  isSuspended(account) || account.away?.isNeeded === true;
+
+export const isWatched = (account: Account): boolean =>
+  (account.policy.warnAt ?? account.policy.warnRemaining) !== undefined && !isPaused(account);
 
 export const listFractions = ({ warnAt, warnAgainAt = [] }: RulePolicy): readonly number[] =>
   warnAt === undefined ? [] : [warnAt, ...warnAgainAt];
 
 /** Under a limit of 0, the levels of `warn_at` refer to the credits instead (`warning.ts`). */
 export function listLevels(account: Account): number[] {
-  const { policy, purchase, credits, ledger } = account;
+  const { policy, purchase, credits, topUp } = account;
   const limit = getPlanLimit(account);
 
   // A level above the whole quota is not meant for a client that has bought nothing.
   const quota = Math.max(limit, Math.min(getRequestLimit(account), policy.burst ?? Infinity));
-  const hasBought = Boolean(purchase ?? credits ?? ledger?.topUp);
+  const hasBought = (purchase ?? credits ?? topUp) !== undefined;
   const amounts = policy.warnRemaining?.filter((amount) => hasBought || amount < quota) ?? [];
   return [...(limit > 0 ? listFractions(policy) : []), ...amounts.map((amount) => amount + REMAINING_OFFSET)];
 }
@@ -46,7 +48,7 @@ export function listLevels(account: Account): number[] {
 /** Leases, reservations, and charges that another rule may still undo count as left. */
 export function measureUsage(account: Account, now: EpochMs): Usage {
   const { leases } = account;
-  const quota = getQuota(omitReservations(omitSuspension(account), now));
+  const quota = getShownQuota(account, now);
   const usage = omitCharges(account, leases.getOpenCharges(now));
   return {
     used: getAlgorithm(quota).count(usage, leases.getAssumedUsage(now), quota, now),

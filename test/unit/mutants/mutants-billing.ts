@@ -9,8 +9,8 @@ export const BILLING_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/commands/handlers.ts",
-        "return retryAdjustment(account, command, true, now);",
-        "applyAdjustment(account, action, command.rule, now);\n  return retryAdjustment(account, command, true, now);",
+        "const triggers = isRefund(",
+        "applyAdjustment(account, action, command.rule, now);\n  const triggers = isRefund(",
       ),
     ],
     caughtBy: ["adjustments", "own-limit", "limit-no-false-rejections"],
@@ -37,26 +37,32 @@ export const BILLING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a top-up replaces the previous one",
-    edits: [edit("owner/billing/purchases.ts", "openLedger(account, now).topUp + amount", "amount")],
+    edits: [edit("owner/commands/adjustments.ts", "amount: before + amount,", "amount,")],
     caughtBy: ["adjustments"],
     ...NO_FAULTS,
   },
   {
     name: "a top-up outlasts its period",
-    edits: [edit("owner/billing/periods.ts", "...period, topUp: 0,", "...period,")],
+    edits: [
+      edit(
+        "owner/quota/total-quota.ts",
+        "getPeriodEnd(policy, topUp.at)",
+        "getPeriodEnd(policy, getPeriodEnd(policy, topUp.at))",
+      ),
+    ],
     caughtBy: ["adjustments", "own-limit"],
     ...NO_FAULTS,
   },
   {
     name: "the owner grants a top-up twice over",
     seed: 2,
-    edits: [edit("owner/billing/quota.ts", "limit: total }", "limit: total + purchased }")],
+    edits: [edit("owner/quota/period-quota.ts", "quota.limit + topUp", "quota.limit + 2 * topUp")],
     caughtBy: ["own-limit"],
     ...NO_FAULTS,
   },
   {
     name: "the owner reports a top-up but does not grant it",
-    edits: [edit("owner/billing/quota.ts", "limit: total }", "limit: quota.limit }")],
+    edits: [edit("owner/quota/period-quota.ts", "quota.limit + topUp", "quota.limit")],
     caughtBy: ["limit-no-false-rejections"],
     ...NO_FAULTS,
   },
@@ -79,8 +85,8 @@ export const BILLING_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/commands/adjustments.ts",
-        'if (type !== "set-count") {\n    account.autoBan = undefined;',
-        'if (type !== "set-count") {',
+        "rechargeDebt(account, now);\n  account.autoBan = undefined;",
+        "rechargeDebt(account, now);",
       ),
     ],
     caughtBy: ["limit-no-false-rejections"],

@@ -9,38 +9,29 @@ const createMutant = (name: string, seed: number, change: Edit, faults: Mutant["
   caughtBy: ["credits"],
   limits: "credits",
 });
-const editBilling = (file: string, from: string, to: string): Edit =>
-  edit(`owner/billing/${file}.ts`, from, to);
+const editCredits = (from: string, to: string): Edit => edit("owner/credits/credits.ts", from, to);
 
 export const CREDIT_MUTANTS: readonly Mutant[] = [
   createMutant(
     "credits end with the period",
     3,
-    editBilling("periods", "({ until }) => until > now)", "({ until }) => until > now && end > now)"),
+    editCredits("({ until }) => until > now)", "({ until }) => until > now && end > now)"),
   ),
-  createMutant(
-    "credits never expire",
-    3,
-    editBilling("periods", "({ until }) => until > now)", "() => true)"),
-  ),
+  createMutant("credits never expire", 3, editCredits("({ until }) => until > now)", "() => true)")),
   createMutant(
     "credits are spent before the period's own quota",
     3,
-    editBilling(
-      "payments",
-      "Math.min(cost, getFreeQuota(account, period, limit))",
-      "account.credits?.lots.length ? 0 : cost",
-    ),
+    editCredits("cost - Math.max(0, period.limit - getOwnUsage(account, period));", "cost;"),
   ),
   createMutant(
     "credits pay for usage before a downgrade",
     2,
-    editBilling("quota", "Math.max(0, free - overage) + left", "free - overage + left"),
+    editCredits(" + Math.max(0, getOwnUsage(account, getCurrentPeriod(credits)) - ownLimit)", ""),
   ),
   createMutant(
     "credits cannot be spent under a limit of 0",
     1,
-    editBilling("quota", "none: false, limit", "limit"),
+    edit("owner/quota/total-quota.ts", "none: false,", ""),
   ),
   createMutant(
     "the row lacks the credits",
@@ -49,54 +40,70 @@ export const CREDIT_MUTANTS: readonly Mutant[] = [
     ["sleep"],
   ),
   createMutant(
-    "a grant costs no credits",
+    "a grant costs no credits until it is reported",
     1,
-    edit("owner/leases/grant-charges.ts", "hasPurchases(account) &&", "now < 0 &&"),
+    editCredits(
+      "const lastUsableAt =",
+      "for (const { at, cost } of record.charges) if (contains(period, at)) granted -= cost; const lastUsableAt =",
+    ),
   ),
   createMutant(
-    "a lease from before a downgrade spends credits",
+    "a lease is not revoked while credits are spent",
+    12,
+    editCredits("({ leased, returnable }) => leased > 0 && returnable > 0", "() => false"),
+  ),
+  createMutant(
+    "a lease from before a downgrade returns credits",
     2,
-    edit("owner/leases/usage-report.ts", "previous?.planLimit ?? 0", "0"),
+    editCredits("-cost - aboveLimit", "-cost"),
   ),
   createMutant(
     "spent credits that are taken back are not owed",
     1,
-    edit("owner/billing/balance.ts", "owed: owed + amount - sumLots(taken)", "owed"),
+    edit("owner/credits/balance.ts", "owed: owed + amount - sumLots(taken)", "owed"),
   ),
   createMutant(
     "a refund ignores the time of its charge",
     1,
     edit(
       "owner/commands/adjustments.ts",
-      "applyRefund(account, adjustment, now)",
-      "applyRefund(account, { ...adjustment, chargedAt: undefined }, now)",
+      "applyRefund(account, amount, now, adjustment)",
+      "applyRefund(account, amount, now)",
     ),
   ),
   createMutant(
     "a reservation holds no credits",
     1,
-    editBilling("reservations", "  pay(account, { at: heldAt, cost }, now, { ticket });", ""),
+    edit(
+      "owner/credits/reservations.ts",
+      "period !== undefined && price > 0",
+      "period !== undefined && price < 0",
+    ),
   ),
   createMutant(
     "a reservation takes the quota of the next period",
     29,
-    editBilling("quota", "const isDated = hasPurchases(account);", "const isDated = false;"),
+    editCredits(" + getEarlierShares(account)", ""),
   ),
   createMutant(
     "credits pay for own quota that a reservation releases",
     1,
-    editBilling("payments", "one.limit > 0 &&", "one.limit < 0 &&"),
+    edit(
+      "owner/credits/reservations.ts",
+      "if (amount <= 0) {\n    return;",
+      "if (account.key) {\n    return;",
+    ),
   ),
   createMutant(
     "a refund returns no credits",
     1,
-    editBilling("refunds", "isInPeriod(one) && isWanted(one)", "isInPeriod(one) && !one.until"),
+    editCredits("refunded, creditsMax, now", "refunded, 0, now"),
   ),
   createMutant(
     "a refund returns credits that have expired",
     1,
     edit(
-      "owner/billing/balance.ts",
+      "owner/credits/balance.ts",
       "added.filter(({ until }) => until > now)",
       "added.map((lot) => (lot.until > now ? lot : { ...lot, until: (2 * now) as EpochMs }))",
     ),

@@ -7,7 +7,7 @@ const WITH_COMMANDS = { limits: "only", faults: ["command"] } as const;
 const WITH_CHANGES = { ...NO_FAULTS, changes: "all" } as const;
 
 const SPENDABLE = "isWithinLimit(this.leaseLimit, this.#blocks.getLimit(now))";
-const APPLY = "  changeLimit(account, { ...changes, policy: keepWindow(policy, account.policy) }, now);";
+const APPLY = "  apply(account, { ...changes, policy: keepWindow(policy, account.policy) }, now);";
 
 export const LIMIT_MUTANTS: readonly Mutant[] = [
   {
@@ -267,9 +267,9 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     seed: 85,
     edits: [
       edit(
-        "owner/billing/refunds.ts",
-        "let missing = cost;\n  const undoPostings",
-        "let missing = 0;\n  const undoPostings",
+        "owner/commands/adjustments.ts",
+        "refundUsage(account.usage, logged,",
+        "refundUsage(account.usage, 0,",
       ),
     ],
     caughtBy: ["limit-no-false-rejections", "escalation"],
@@ -295,9 +295,9 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     seed: 8,
     edits: [
       edit(
-        "owner/billing/refunds.ts",
-        "let missing = cost;\n  const undoPostings",
-        "let missing = 2 * cost;\n  const undoPostings",
+        "owner/commands/adjustments.ts",
+        "refundUsage(account.usage, logged,",
+        "refundUsage(account.usage, 2 * logged,",
       ),
     ],
     caughtBy: ["own-limit"],

@@ -31,7 +31,7 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
       edit(
         "owner/leases/grant-charges.ts",
         "if (cost > 0) {",
-        "releaseGrant(account, charge, 0, now); if (cost < 0) {",
+        "cancelUsage(account.usage, charge, account.policy); if (cost < 0) {",
       ),
     ],
     caughtBy: ["max-overshoot"],

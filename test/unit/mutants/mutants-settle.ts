@@ -40,7 +40,13 @@ export const SETTLE_MUTANTS: readonly Mutant[] = [
   {
     name: "a slot that is never settled is not charged",
     seed: 130,
-    edits: [edit("owner/queue/slot-queue.ts", "return overdue;", "return [];")],
+    edits: [
+      edit(
+        "owner/queue/slot-queue.ts",
+        "expired\n      .filter(({ isNotified }) => isNotified)",
+        "expired.filter(({ isNotified }) => !isNotified)",
+      ),
+    ],
     caughtBy,
   },
   {
@@ -71,9 +77,11 @@ export const SETTLE_MUTANTS: readonly Mutant[] = [
       ),
       edit(
         "owner/queue/queue-commands.ts",
-        "settleInTime(account, slot, cost ?? slot.cost, now);",
-        "if (slot) settleInTime(account, slot, cost ?? slot.cost, now); else chargeAccount(account, { at: now, cost: cost ?? 0 }, now);",
+        "if (isHeld) {\n    chargeSlots(account, [{ slot, at: getChargeTime(slot, now), cost: held }], now);",
+        "if (isHeld && slot) {\n    chargeSlots(account, [{ slot, at: getChargeTime(slot, now), cost: held }], now);",
       ),
+      edit("owner/queue/queue-commands.ts", "if (isHeld && spent <", "if (isHeld && slot && spent <"),
+      edit("owner/queue/queue-commands.ts", "(cost ?? slot.cost)", "(cost ?? 0)"),
     ],
     caughtBy,
   },

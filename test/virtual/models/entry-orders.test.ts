@@ -1,8 +1,8 @@
 /** Checks the steps by which an account moves, in every order and with a failure at each call. */
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { FOREVER } from "../../../shared/forever.ts";
-import { sumLots } from "../../../shared/owner/billing/balance.ts";
-import { listHeldCredits } from "../../../shared/owner/billing/quota.ts";
+import { sumLots } from "../../../shared/owner/credits/balance.ts";
+import { listHeldCredits } from "../../../shared/owner/credits/holds.ts";
 import type { CommandAction } from "../../../shared/protocol/commands.ts";
 import type { Place } from "../../../shared/protocol/move.ts";
 import { parseRuleTable } from "../../../shared/rules/rule.ts";
@@ -22,7 +22,7 @@ const toPlace = (version: string, digit: number | string): Place => ({
   hash: `${digit}`.repeat(32),
   hashId: `${digit}`,
 });
-const [A, B, C] = rules.map(({ ruleId }, index) => toPlace(ruleId, index)) as [Place, Place, Place];
+const [A, B, C] = rules.map(({ version }, index) => toPlace(version, index)) as [Place, Place, Place];
 /** The rule of A under two other secrets. */
 const [A2, A3] = [toPlace(A.version, "a"), toPlace(A.version, "b")];
 const addresses = [A, B, C, A2, A3];

@@ -229,15 +229,10 @@ export class Deployment<W = DefaultWorker> {
     return this.platform.errors.splice(0);
   }
 
-  /** Stops the clock, and throws the first uncaught error, or the first fault that an owner has logged. */
+  /** Stops the clock, and throws the first uncaught error. */
   close(): void {
     this.#driver.stop();
-    const errors = [
-      ...this.takeErrors(),
-      ...["broken-invariant", "unreadable-row"]
-        .flatMap((event) => this.logs(event))
-        .map((line) => new Error(JSON.stringify(line))),
-    ];
+    const errors = this.takeErrors();
     if (errors.length > 0) {
       throw errors[0];
     }

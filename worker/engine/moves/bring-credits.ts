@@ -1,4 +1,4 @@
-/** Transfers the credits of an account that cannot move, by the steps of `shared/owner/moves/transfer.ts`. */
+/** Transfers the credits of an account that cannot move, by the steps of `shared/owner/credits/transfer.ts`. */
 import { BLOCK_TTL } from "../../../shared/isolate/bans/blocks.ts";
 import type { AccountAddress } from "../../../shared/protocol/entries.ts";
 import type { Place } from "../../../shared/protocol/move.ts";

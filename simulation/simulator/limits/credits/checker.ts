@@ -4,7 +4,9 @@
  */
 import { FOREVER } from "../../../../shared/forever.ts";
 import type { Decision } from "../../../../shared/isolate/decision.ts";
+import type { Accounts } from "../../../../shared/owner/accounts.ts";
 import type { ActionByKind, Adjustment, CommandResult } from "../../../../shared/protocol/commands.ts";
+import type { LeaseRequest } from "../../../../shared/protocol/messages.ts";
 import type { Rule } from "../../../../shared/rules/rule.ts";
 import type { Report } from "../../checks/checker.ts";
 import { Observer } from "../../observer.ts";
@@ -37,6 +39,8 @@ export class CreditChecker extends Observer {
   /** The number of charges that the wallets have. */
   #booked = 0;
   #rejections: Charge[] = [];
+  /** By period: the last limit that has reached the owner since the last booking. Its request may be decided later. */
+  readonly #receivedLimits = new Map<number, number>();
   readonly #applied = new Set<string | undefined>();
   /** Under faults: the credits that were sent or refunded, minus those that were taken back for sure. */
   #maxFunds = 0;
@@ -62,6 +66,15 @@ export class CreditChecker extends Observer {
   override onDecision({ cost, limit, at }: Request, { admitted }: Decision): void {
     const request = { cost, limit: limit as number, from: at, until: this.#world.scheduler.now };
     (admitted ? this.charges : this.#rejections).push(request);
+  }
+
+  override onLeaseRequestsReceived(_accounts: Accounts, leaseRequests: readonly LeaseRequest[]): void {
+    const period = this.#getPeriod(this.#world.scheduler.now);
+    for (const { codeLimit } of leaseRequests) {
+      if (typeof codeLimit === "number") {
+        this.#receivedLimits.set(period, codeLimit);
+      }
+    }
   }
 
   override onCommandDurable(
@@ -133,11 +146,17 @@ export class CreditChecker extends Observer {
     const [first] = all;
     if (first !== undefined) {
       const last = this.#getPeriod(now);
+      const startedInPreviousPeriod =
+        this.#receivedLimits.get(last - 1) === first.limit ||
+        all.some(({ until }) => this.#getPeriod(until) < last);
       const wallets = this.#wallets.flatMap((wallet) =>
         listSplits(charges, (time) => this.#getPeriod(time) < last).flatMap(([before, after]) => {
           const copy = wallet.copy();
           copy.expire(first.from);
-          copy.limit = first.limit;
+          if (before > 0 || startedInPreviousPeriod) {
+            copy.setLimit(last - 1, first.limit);
+          }
+          copy.setLimit(last, first.limit);
           const fits = copy.charge(before, last - 1, first.limit) && copy.charge(after, last, first.limit);
           const hadQuota = ({ cost, from }: Charge): boolean =>
             this.#getPeriod(from - REPORT_MS) === last && cost <= copy.getRemaining(last, first.limit);
@@ -152,6 +171,7 @@ export class CreditChecker extends Observer {
       }
       this.#wallets = wallets;
     }
+    this.#receivedLimits.clear();
     for (const wallet of this.#wallets) {
       wallet.expire(now);
     }

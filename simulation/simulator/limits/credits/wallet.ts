@@ -1,23 +1,22 @@
 /** A model of one customer's credits that shares no code with the owner. It keeps each credit as a separate item. */
 import { FOREVER } from "../../../../shared/forever.ts";
 
-/** A credit that has paid for a unit, and the limit under which it was spent. */
-interface Payment {
-  until: number;
-  limit: number;
-}
-
 interface PeriodUsage {
   /** The cost that the period's own quota has paid for. */
   own: number;
-  readonly paid: Payment[];
+  /** The expiry time of each credit that the period has spent. */
+  readonly paid: number[];
+  /** The latest limit. */
+  limit: number;
+  /** The number of entries in `paid` from before the last upgrade, which stay spent. */
+  final: number;
 }
 
 /** What pays for a reservation: the own quota of a period, and credits. */
 interface Hold {
   readonly period: number;
   readonly own: number;
-  readonly credits: Payment[];
+  readonly credits: number[];
 }
 
 const soonestFirst = (a: number, b: number): number => a - b;
@@ -26,8 +25,6 @@ export class Wallet {
   /** The expiry time of each credit, soonest first. */
   #credits: number[] = [];
   #owed = 0;
-  /** The limit of the latest request. */
-  limit = 0;
   #periods = new Map<number, PeriodUsage>();
   #holds = new Map<string, Hold>();
 
@@ -35,7 +32,6 @@ export class Wallet {
     const copy = new Wallet();
     [copy.#credits, copy.#owed, copy.#periods] = structuredClone([this.#credits, this.#owed, this.#periods]);
     copy.#holds = structuredClone(this.#holds);
-    copy.limit = this.limit;
     return copy;
   }
 
@@ -44,7 +40,7 @@ export class Wallet {
   }
 
   #getUsage(period: number): PeriodUsage {
-    return this.#periods.getOrInsertComputed(period, () => ({ own: 0, paid: [] }));
+    return this.#periods.getOrInsertComputed(period, () => ({ own: 0, paid: [], limit: 0, final: 0 }));
   }
 
   /** False if nothing is left of any purchase. A reservation then counts in the period of its settlement. */
@@ -66,6 +62,14 @@ export class Wallet {
     return Math.max(0, quota);
   }
 
+  setLimit(period: number, limit: number): void {
+    const usage = this.#getUsage(period);
+    if (limit > usage.limit) {
+      usage.final = usage.paid.length;
+    }
+    usage.limit = limit;
+  }
+
   getRemaining(period: number, limit: number): number {
     return this.#getOwnQuota(period, limit) + this.#credits.length;
   }
@@ -85,34 +89,28 @@ export class Wallet {
     this.#credits.sort(soonestFirst);
   }
 
-  /** Returns the spent and the reserved credits with this expiry time, oldest first. */
-  #listPayments(until: number): Payment[] {
-    const spent = [...this.#periods].sort(([a], [b]) => a - b).flatMap(([, { paid }]) => paid);
-    const held = [...this.#holds.values()].flatMap(({ credits }) => credits);
-    return [...spent, ...held].filter((payment) => payment.until === until);
-  }
-
   /** A negative balance stands for the last permanent credits that were spent. A refund returns the credit that has paid it. */
   #payOwed(until: number): void {
-    const [oldest] = this.#listPayments(FOREVER).slice(-this.#owed);
-    if (oldest !== undefined) {
-      oldest.until = until;
-    }
+    const periods = [...this.#periods].sort(([a], [b]) => a - b).map(([, { paid }]) => paid);
+    const permanent = [...periods, ...[...this.#holds.values()].map(({ credits }) => credits)].flatMap(
+      (list) => list.flatMap((one, index) => (one === FOREVER ? [{ list, index }] : [])),
+    );
+    const oldest = permanent.at(-this.#owed) ?? permanent[0];
+    oldest?.list.splice(oldest.index, 1, until);
     this.#owed -= 1;
   }
 
-  /** If a credit is spent or reserved, another one or a negative balance takes its place. */
   takeBack(amount: number, until: number): void {
-    const others = this.#credits.filter((one) => one !== until);
-    const missing = Math.max(0, amount - (this.#credits.length - others.length));
-    const replaced = missing > 0 ? this.#listPayments(until).slice(-missing) : [];
-    for (const [index, payment] of replaced.entries()) {
-      payment.until = others[index + missing - replaced.length] ?? FOREVER;
-    }
-
     for (let taken = 0; taken < amount; taken += 1) {
       const [removed] = this.#credits.splice(Math.max(0, this.#credits.indexOf(until)), 1);
-      this.#owed += Number(removed === undefined);
+      const held = [...this.#holds.values()].find(({ credits }) => credits.includes(until))?.credits;
+      if (removed === undefined) {
+        this.#owed += 1;
+      }
+      // If the credit is reserved, its reservation gets the other one.
+      else {
+        held?.splice(held.indexOf(until), 1, removed);
+      }
     }
   }
 
@@ -126,7 +124,7 @@ export class Wallet {
       if (this.#getOwnQuota(period, limit) > 0) {
         usage.own += 1;
       } else {
-        usage.paid.push({ until: this.#credits.shift() as number, limit });
+        usage.paid.push(this.#credits.shift() as number);
       }
     }
     return true;
@@ -141,9 +139,7 @@ export class Wallet {
       return false;
     }
     const own = Math.min(cost, this.#getOwnQuota(period, limit));
-    const credits = this.#credits.splice(0, cost - own).map((until) => ({ until, limit }));
-    this.#holds.set(ticket, { period, own, credits });
-    this.limit = limit;
+    this.#holds.set(ticket, { period, own, credits: this.#credits.splice(0, cost - own) });
     return true;
   }
 
@@ -156,44 +152,33 @@ export class Wallet {
     this.#holds.delete(ticket);
     const usage = this.#getUsage(period);
     usage.own += Math.min(cost, hold.own);
-    const spent = hold.credits.splice(0, Math.max(0, cost - hold.own));
-    usage.paid.push(...spent.map(({ until, limit }) => ({ until, limit: Math.max(limit, this.limit) })));
-    for (const payment of hold.credits.reverse()) {
-      this.#giveBack(payment, now);
-    }
-
-    for (const one of [currentPeriod - 1, currentPeriod]) {
-      this.#useFreedQuota(one, now);
-    }
-  }
-
-  #giveBack({ until }: Payment, now: number): void {
-    if (until > now) {
-      this.add(1, until);
-    }
-  }
-
-  /** A credit returns if the period's own usage is below the limit under which it was spent. */
-  #useFreedQuota(period: number, now: number): void {
-    const usage = this.#getUsage(period);
-    for (const payment of usage.paid.toReversed().sort((a, b) => a.limit - b.limit)) {
-      if (payment.until > now && this.#getOwnQuota(period, payment.limit) > 0) {
-        usage.paid.splice(usage.paid.indexOf(payment), 1);
-        usage.own += 1;
-        this.#giveBack(payment, now);
+    usage.paid.push(...hold.credits.sort(soonestFirst).splice(0, Math.max(0, cost - hold.own)));
+    for (const until of hold.credits) {
+      if (until > now) {
+        this.add(1, until);
       }
+    }
+    // The period's own quota is spent first.
+    while (
+      this.#getOwnQuota(period, usage.limit) > 0 &&
+      usage.paid.slice(usage.final).some((until) => until > now)
+    ) {
+      usage.paid.push(...usage.paid.splice(usage.final).sort(soonestFirst));
+      this.add(1, usage.paid.pop() as number);
+      usage.own += 1;
     }
   }
 
   refund(cost: number, period: number, now: number): void {
     const usage = this.#getUsage(period);
     for (let refunded = 0; refunded < cost; refunded += 1) {
-      const payment = usage.paid.pop();
-      if (payment === undefined) {
+      const until = usage.paid.pop();
+      if (until === undefined) {
         usage.own = Math.max(0, usage.own - 1);
-      } else {
-        this.#giveBack(payment, now);
+      } else if (until > now) {
+        this.add(1, until);
       }
     }
+    usage.final = Math.min(usage.final, usage.paid.length);
   }
 }

@@ -150,7 +150,7 @@ for (const { kind, limits, seed, title } of CASES) {
 
 // Credit worlds cannot be stored.
 it.each([
-  ["a low settlement returns credits by the limit under which they were spent", 133_276_990],
+  ["a lower limit applies to the period in which it arrives, although its requests wait", 133_276_990],
   ["credits of an earlier period do not keep a reservation from revoking a lease", 133_275_494],
   ["credits of an earlier period do not make the client lose a lease", 133_277_519],
   ["a replaced lease request returns own quota, and not an expired credit", 133_278_184],

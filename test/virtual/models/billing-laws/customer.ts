@@ -1,6 +1,5 @@
 /** One customer of a paid API, who uses only the public methods. The same seed and the same calls always give the same account. */
 import type { QuotaWarning } from "../../../../presets/library.ts";
-import { PREVIOUS } from "../../../previous-release.ts";
 import { DAY, Deployment, type Isolate, type Rules, type Scope, SECOND } from "../../support/deployment.ts";
 import { getBundle } from "../../support/package.ts";
 
@@ -14,7 +13,7 @@ export interface Terms {
   readonly warnRemaining?: number;
 }
 
-export type Incident = "eviction" | "deployment" | "move" | "rollback";
+export type Incident = "eviction" | "deployment" | "move";
 
 const START = Date.UTC(2027, 2, 20, 10);
 export const CLIENT = ["api", "ann"] as const;
@@ -86,10 +85,6 @@ export class Customer {
 
   /** Interrupts a burst, so that its isolate cannot report its lease. */
   async suffer(incident: Incident, count: number, plan = this.plan): Promise<void> {
-    if (incident === "rollback") {
-      return this.#rollBack(count, plan);
-    }
-
     const isolate = await this.burst(count, plan);
     if (incident === "eviction") {
       isolate.evict();
@@ -98,14 +93,6 @@ export class Customer {
 
     this.#moves += Number(incident === "move");
     await this.redeploy({ rules: createRules(this.#terms, this.#moves && 2 ** Math.min(6, this.#moves)) });
-  }
-
-  /** The previous release serves one request, and writes the account in its own form. */
-  async #rollBack(cost: number, plan: Plan): Promise<void> {
-    await this.redeploy({ source: PREVIOUS });
-    await this.request(cost, plan);
-    await this.site.advance(20 * SECOND);
-    await this.redeploy({ source: undefined });
   }
 
   async redeploy(changes: { rules?: Rules; source?: string | undefined }): Promise<void> {

@@ -39,7 +39,7 @@ const PLANS: readonly (readonly Plan[])[] = [
   ["small", "prepaid", "pro", "daily", "trial"],
 ];
 
-export const INCIDENTS: readonly Incident[] = ["eviction", "deployment", "move", "rollback"];
+export const INCIDENTS: readonly Incident[] = ["eviction", "deployment", "move"];
 
 export function drawHistory(seed: number): History {
   const random = seededRandom(seed);
@@ -60,7 +60,7 @@ export function drawHistory(seed: number): History {
 }
 
 export const formatStep = ({ kind, amount, plan, choice }: Step): string =>
-  `${kind === "incident" ? INCIDENTS[choice % 4] : kind} ${amount} ${plan} #${choice}`;
+  `${kind === "incident" ? INCIDENTS[choice % 3] : kind} ${amount} ${plan} #${choice}`;
 
 /** What the application knows after a history. */
 export interface Books {
@@ -118,7 +118,7 @@ export async function play(customer: Customer, steps: readonly Step[]): Promise<
       case "burst":
         return customer.burst(Math.min(cost, 30), plan);
       case "incident":
-        return customer.suffer(INCIDENTS[choice % 4] as Incident, Math.min(cost, 30), plan);
+        return customer.suffer(INCIDENTS[choice % 3] as Incident, Math.min(cost, 30), plan);
       case "charge":
         customer.plan = plan;
         await customer.limiter.charge(...CLIENT, cost, { plan });

@@ -44,7 +44,7 @@ export function runShop(seed: number, otherRelease?: string): Promise<string[]> 
         await customer.limiter.refund(...CLIENT, { cost: 30 });
         refunded += 30;
       } else if (kind === "incident") {
-        await customer.suffer(pick(random, INCIDENTS.slice(0, 3)), 5, plan);
+        await customer.suffer(pick(random, INCIDENTS), 5, plan);
       }
       await site.advance(kind === "wait" ? pick(random, [DAY, 31 * DAY]) : MINUTE);
 

@@ -1,7 +1,6 @@
 /** Finds all credits in the owners' storage. Unlike an export, this depends on no list, and wakes no object. */
 import { FOREVER } from "../../../../shared/forever.ts";
-import { listPostings } from "../../../../shared/owner/billing/ledger.ts";
-import { listHeldCredits } from "../../../../shared/owner/billing/quota.ts";
+import { listHeldCredits } from "../../../../shared/owner/credits/holds.ts";
 import { expireOverdue } from "../../../../shared/owner/quota/charges.ts";
 import { decodeRow } from "../../../../shared/owner/row.ts";
 import type { Lots } from "../../../../shared/protocol/credits.ts";
@@ -34,8 +33,6 @@ export function readHoldings({ site }: Shop): Holdings {
       .flatMap(({ lots, owed }) => [...lots, { amount: -owed, until: FOREVER }])
       .filter(({ until }) => until > now),
     held: accounts.flatMap(listHeldCredits),
-    paid: accounts
-      .flatMap(listPostings)
-      .flatMap(({ amount, until, state }) => (until && state !== "held" ? { amount, until } : [])),
+    paid: credits.flatMap(({ periods }) => periods.flatMap(({ paid }) => paid)),
   };
 }

@@ -1,6 +1,6 @@
 /** Draws a customer's purchases and requests, and checks that it is served exactly while it has quota or credits. */
 import { expect } from "vitest";
-import { sumLots } from "../../../../shared/owner/billing/balance.ts";
+import { sumLots } from "../../../../shared/owner/credits/balance.ts";
 import { drawBelow, seededRandom } from "../../../../simulation/tools/random.ts";
 import { deployShop } from "../../support/credit-shop.ts";
 import { DAY, MINUTE, SECOND } from "../../support/deployment.ts";

@@ -1,7 +1,7 @@
 /** Draws the steps of one customer and an operator, and compares the stored credits with a ledger of the responses. */
 import { expect } from "vitest";
 import { FOREVER } from "../../../../shared/forever.ts";
-import { sumLots } from "../../../../shared/owner/billing/balance.ts";
+import { sumLots } from "../../../../shared/owner/credits/balance.ts";
 import type { CreditEntry } from "../../../../shared/protocol/list-entries.ts";
 import { drawBelow, type Random, seededRandom } from "../../../../simulation/tools/random.ts";
 import { type Shop, sumEntries } from "../../support/credit-shop.ts";

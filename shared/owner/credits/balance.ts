@@ -11,13 +11,21 @@ export interface Balance {
   readonly owed: number;
 }
 
-export const sumLots = (lots: readonly { readonly amount: number }[]): number =>
-  lots.reduce((sum, { amount }) => sum + amount, 0);
+export const sumLots = (lots: Lots): number => lots.reduce((sum, { amount }) => sum + amount, 0);
 
-/** Returns the balance, which is negative if the client owes credits. */
-export const getBalance = ({ lots, owed }: Balance): number => sumLots(lots) - owed;
-
-const byExpiry = (a: Lots[number], b: Lots[number]): number => a.until - b.until;
+/** Keeps the order of the lots, and joins neighbors with the same expiry time. */
+export function appendLots(first: Lots, second: Lots): Lots {
+  const lots = [...first];
+  for (const lot of second) {
+    const last = lots.at(-1);
+    if (last?.until === lot.until) {
+      lots[lots.length - 1] = { ...last, amount: last.amount + lot.amount };
+    } else {
+      lots.push(lot);
+    }
+  }
+  return lots;
+}
 
 /** Sorts the lots by expiry time, and joins those with the same. */
 function mergeLots(first: Lots, second: Lots): Lots {
@@ -27,7 +35,7 @@ function mergeLots(first: Lots, second: Lots): Lots {
       amounts.set(until, amount + (amounts.get(until) ?? 0));
     }
   }
-  return Array.from(amounts, ([until, amount]) => ({ amount, until })).sort(byExpiry);
+  return Array.from(amounts, ([until, amount]) => ({ amount, until })).sort((a, b) => a.until - b.until);
 }
 
 /** Splits lots into their first `amount` credits and the rest. */
@@ -60,7 +68,7 @@ export function deposit({ lots, owed }: Balance, added: Lots, now: EpochMs): Bal
 export function withdraw({ lots, owed }: Balance, amount: number, until?: EpochMs): Balance {
   const ordered = [...lots].sort((a, b) => Number(b.until === until) - Number(a.until === until));
   const [taken, rest] = splitLots(ordered, amount);
-  return { lots: rest.toSorted(byExpiry), owed: owed + amount - sumLots(taken) };
+  return { lots: mergeLots(rest, []), owed: owed + amount - sumLots(taken) };
 }
 
 /** Returns the credits that `withdraw` removes. Those that the client will owe never expire. */

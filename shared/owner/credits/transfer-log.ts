@@ -3,9 +3,9 @@
 import { FOREVER } from "../../forever.ts";
 import { CREDIT_REFUND_TTL } from "../../protocol/credits.ts";
 import { parseTransferId, type TransferLog } from "../../protocol/transfer.ts";
-import { after, type EpochMs, earlier, later, NEVER } from "../../time.ts";
+import { after, type EpochMs, later, NEVER } from "../../time.ts";
 import type { Account } from "../account.ts";
-import { getCreditsExpiry, getRefundExpiry } from "./purchases.ts";
+import { getCreditsExpiry } from "./credits.ts";
 
 /** Returns the times that identify the account's balance, and the balances that were added to it. */
 export const listOrigins = ({ credits }: Account): number[] => [
@@ -42,13 +42,6 @@ export function updateTransferLog(account: Account, changes: Partial<TransferLog
     known: trimOrigins([...(transfers?.known ?? []), ...listOrigins(account)]),
     ...changes,
   };
-}
-
-/** Returns until when billing needs the account. `warn_remaining` notices expired credits for as long as a refund would work. */
-export function getBillingExpiry(account: Account): EpochMs {
-  const last = account.purchase && account.credits?.lots.at(-1);
-  const noticedUntil = last ? earlier(FOREVER, after(last.until, CREDIT_REFUND_TTL)) : NEVER;
-  return later(noticedUntil, later(getBalanceExpiry(account), getRefundExpiry(account)));
 }
 
 /** Returns until when the account's credits or its log are needed, or NEVER if it has neither. */
