@@ -12,6 +12,10 @@ if (PREVIOUS === undefined) {
 /** Imports one of its source files, such as `client/index.ts`. */
 export const importPrevious = <Module>(file: string): Promise<Module> => import(join(`${PREVIOUS}`, file));
 
+/** Returns the id of a rule that either release has parsed. */
+export const readRuleId = (rule: { ruleId?: string; version?: string }): string =>
+  (rule.ruleId ?? rule.version) as string;
+
 /** Rewrites a program's imports of the package, so that they load the source files in the folder `source`. */
 export const importFromSource = (source: string, code: string): string =>
   code.replace(/(?<=from )"onecount(?:\/([\w/-]+))?"/g, (_, entry = "index") =>

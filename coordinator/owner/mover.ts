@@ -274,9 +274,10 @@ export class Mover {
     action: CommandAction,
     findsCharge?: string,
   ): Promise<ResultReply> {
-    const { version, hash } = address;
+    const { version, hash, owners } = address;
+    const name = getOwnerName({ ruleId: version, owners }, hash);
     const frame = encodeCommand({ ...buildCommand({ ...rule, version }, hash, action), findsCharge });
-    const send = () => this.#env.KEY_OWNER.getByName(getOwnerName(address, hash)).command(frame);
+    const send = () => this.#env.KEY_OWNER.getByName(name).command(frame);
     const bytes = await withTimeout(callWithRetries(send), COMMAND_TIMEOUT);
     const decoded = decodeCommandReply(bytes as Uint8Array);
     if (!decoded.ok) {

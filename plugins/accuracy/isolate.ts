@@ -23,7 +23,7 @@ function attach({ env, isolate, clients: { rules }, secrets }: IsolateHost): Iso
     createSender,
     topic: createObservationTopic(observations),
     call: ({ ruleIndex, body }) =>
-      env.KEY_OWNER.getByName(getAuditorName((rules[ruleIndex] as Rule).version)).observe(body),
+      env.KEY_OWNER.getByName(getAuditorName((rules[ruleIndex] as Rule).ruleId)).observe(body),
   };
   return {
     channel,

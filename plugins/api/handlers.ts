@@ -121,13 +121,12 @@ export const HANDLERS: Readonly<Record<Exclude<OperationName, keyof typeof CALLS
   getMetrics: async (_, call) => {
     requirePlugin(call, "metrics");
     const changes = fetchActiveChanges(call);
+    const rules = summarizeRules(call.api.rules.all);
     return buildMetricsResponse(
       call.env,
-      hasPlugin(call.config.plugins, "accuracy")
-        ? await fetchAccuracy(call.env, summarizeRules(call.api.rules.all))
-        : [],
+      hasPlugin(call.config.plugins, "accuracy") ? await fetchAccuracy(call.env, rules) : [],
       changes,
-      call.api.rules.all,
+      rules,
     );
   },
   streamEvents: ({ query }, call) => {

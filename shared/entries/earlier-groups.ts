@@ -57,7 +57,7 @@ export interface GroupSources {
   readonly secrets: readonly [Secret, ...Secret[]];
   readonly ids: RuleIds;
   /** Returns the rules of all limiters of the Worker. */
-  listWorkerRules(): readonly Pick<Rule, "name" | "version">[];
+  listWorkerRules(): readonly Pick<Rule, "name" | "ruleId">[];
 }
 
 export const getHashId = (hasher: KeyHasher): string => hasher.hash("").slice(16);
@@ -93,11 +93,11 @@ export function listUses(rules: readonly Rule[], secret: Secret): readonly RuleU
   return rules
     .filter(({ plan, isCandidate }) => plan?.name === undefined && !isCandidate)
     .map((rule) => {
-      const versions = new Set(rules.filter(({ name }) => name === rule.name).map(({ version }) => version));
+      const versions = new Set(rules.filter(({ name }) => name === rule.name).map(({ ruleId }) => ruleId));
       const hasUnlisted = canHaveCredits(rule) || hasLongWindow(rule) || rule.blockFor !== undefined;
       return {
         rule: rule.name,
-        version: rule.version,
+        version: rule.ruleId,
         secretId,
         owners: rule.owners,
         keyId: getKeyId(rule),
@@ -125,16 +125,16 @@ export function createOwnershipCheck(
     !listWorkerRules().some((rule) => rule.name === other);
 
   return ({ rule, version }) => {
-    if (counters.some((counter) => counter.version === version)) {
+    if (counters.some((counter) => counter.ruleId === version)) {
       return true;
     }
     // Calls that have passed the window which the rule has now were counted under a name such as `api.1h`.
     if (rule?.startsWith(`${name}.`) && version === ids.deriveId(rule, hashShape(counters[0]))) {
-      return !listWorkerRules().some((other) => other.version === version);
+      return !listWorkerRules().some((other) => other.ruleId === version);
     }
     const pinnedBy = findPin(version);
     const hasName = pinnedBy === undefined ? rule === name || isFormerName(rule) : pinnedBy === name;
-    return hasName && !listWorkerRules().some((other) => other.version === version);
+    return hasName && !listWorkerRules().some((other) => other.ruleId === version);
   };
 }
 
@@ -162,17 +162,17 @@ export function selectEarlierGroups(
     const secretId = getSecretId(secret);
     const isCurrent = secret === secrets[0];
     const underSecret = uses.filter((use) => use.secretId === secretId);
-    const others = underSecret.filter(({ version }) => !isCurrent || version !== base.version);
+    const others = underSecret.filter(({ version }) => !isCurrent || version !== base.ruleId);
 
     // Hubs in other regions need time to report their uses, so no group is idle in the first day.
     const ownUse = uses.find(
-      (use) => use.version === base.version && use.secretId === getSecretId(secrets[0]),
+      (use) => use.version === base.ruleId && use.secretId === getSecretId(secrets[0]),
     );
     const usedUntil = getLastUse(others, now);
     const idleAt = Math.max(ownUse?.since ?? Number.POSITIVE_INFINITY, usedUntil) + DAY_MS;
 
     return [...roles].flatMap(([version, { role, ruleVersion }]): EarlierGroup[] => {
-      if (isCurrent && version === own.version) {
+      if (isCurrent && version === own.ruleId) {
         return [];
       }
 
@@ -181,14 +181,14 @@ export function selectEarlierGroups(
       const listed = groups.find((group) => group.version === version && (group.hashId ?? hashId) === hashId);
       const isUsed = (use: RuleUse): boolean =>
         use.version === ""
-          ? ruleVersion === base.version
+          ? ruleVersion === base.ruleId
           : use.version === version || hasGroup(use, { version, hashId });
       const used = role === "counterpart" ? others.filter(isUsed) : [];
       if (listed === undefined && used.length === 0) {
         return [];
       }
 
-      const counter = counters.find((rule) => rule.version === version);
+      const counter = counters.find((rule) => rule.ruleId === version);
       const named = uses.find((use) => use.version === ruleVersion);
       const keyId = counter ? getKeyId(counter) : (listed?.keyId ?? named?.keyId);
       const hasOtherKeys = keyId !== undefined && !hasSameKeys(keyId, base);
@@ -223,20 +223,20 @@ function assignRoles(
   groups: readonly ListedGroup[],
   uses: readonly RuleUse[],
 ): Map<string, { readonly role: EarlierGroup["role"]; readonly ruleVersion: string }> {
-  const known = new Set([base, ...groups, ...uses].flatMap(({ version }) => version || []));
+  const known = new Set([base.ruleId, ...[...groups, ...uses].flatMap(({ version }) => version || [])]);
   const planVersions = new Set(
-    plans.flatMap((plan) => [plan.version, ...[...known].map((id) => getPlanVersion(id, plan))]),
+    plans.flatMap((plan) => [plan.ruleId, ...[...known].map((id) => getPlanVersion(id, plan))]),
   );
   const isOrphan = (version: string): boolean =>
-    version !== base.version &&
+    version !== base.ruleId &&
     !uses.some((use) => use.version === version) &&
     groups.some((group) => group.version === version && uses.some((use) => hasGroup(use, group)));
 
   const roles: ReturnType<typeof assignRoles> = new Map([
-    [own.version, { role: "counterpart", ruleVersion: base.version }],
+    [own.ruleId, { role: "counterpart", ruleVersion: base.ruleId }],
   ]);
   for (const version of known.difference(planVersions)) {
-    if (own.version === base.version) {
+    if (own.ruleId === base.ruleId) {
       roles.set(version, { role: isOrphan(version) ? "orphan" : "counterpart", ruleVersion: version });
     } else if (!isOrphan(version)) {
       roles.set(version, { role: "base", ruleVersion: version });

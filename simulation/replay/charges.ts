@@ -37,7 +37,7 @@ export function createRuleMatcher({
 }: LiveRules): (entry: LogEntry, sentAt: EpochMs) => RuleMatch {
   const match = compileMatcher(rules);
   const extractors = rules.map((rule) => new KeyExtractor(rule));
-  const hashers = rules.map((rule) => new KeyHasher(secret, rule.version));
+  const hashers = rules.map((rule) => new KeyHasher(secret, rule.ruleId));
   return (entry, sentAt) => {
     const attributes = toRequestAttributes(entry);
     const request = new ParsedRequest(extractors, attributes);

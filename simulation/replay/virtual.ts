@@ -58,7 +58,7 @@ export async function sendVirtual(
   const random = seededRandom(seedFor(seed, "network"));
   const world = new World({ rules, places: pops.places, hostFor: pops.hostFor, random, observer, start });
   // With the deployment's secret, each key has the same windows here as in the exact counter.
-  const hashers = rules.map((rule) => new KeyHasher(secret, rule.version));
+  const hashers = rules.map((rule) => new KeyHasher(secret, rule.ruleId));
   const isolates = pops.names.map((pop, place) => world.createIsolate(place, { pop, hashers }));
   const decided: DecidedRequest[] = [];
   for (const [index, request] of requests.entries()) {

@@ -26,10 +26,10 @@ export function changeRules(world: World, plan: Plan, from: number, random: Rand
         return;
       }
       const lastsMs = durationMs(kind === "end" ? 0 : Math.ceil(random() * LASTS_MS));
-      const known = made.filter(({ ruleVersion }) => ruleVersion === rule.version);
+      const known = made.filter(({ ruleVersion }) => ruleVersion === rule.ruleId);
       const change: RuleChange = {
         ...stampNextChange(known, lastsMs, epochMs(Math.floor(world.scheduler.now)), random()),
-        ruleVersion: rule.version,
+        ruleVersion: rule.ruleId,
         ...(kind === "lower" && { limit: drawBelow(random, rule.limit) }),
         ...(kind === "higher" && { limit: rule.limit + 1 + drawBelow(random, 3 * rule.limit) }),
         ...(kind === "block" && { blockForMs: durationMs(4_000) }),

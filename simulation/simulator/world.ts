@@ -142,7 +142,7 @@ export class World implements IsolateWorld, OwnerWorld {
     }
     this.scheduler = new VirtualScheduler(options.start ?? START);
     this.network = new Network(this.scheduler, this.random, this.tally);
-    this.hashers = options.rules.map((rule) => new KeyHasher(SECRET, rule.version));
+    this.hashers = options.rules.map((rule) => new KeyHasher(SECRET, rule.ruleId));
     this.links = options.places.map(createLinks);
     this.#distance = options.distance ?? 1;
     this.#hostFor = options.hostFor ?? ((place) => place);

@@ -17,7 +17,7 @@ function describeMaxOverride(rule: Rule, rules: readonly Rule[]): Pick<RuleSumma
 export function summarizeRules(rules: readonly Rule[]): readonly RuleSummary[] {
   return rules.map((rule) => ({
     name: rule.name,
-    version: rule.version,
+    version: rule.ruleId,
     ...(rule.sharesId === true && { variantId: getVariantId(rule) }),
     ...(rule.plan?.name !== undefined && { plan: rule.plan.name }),
     limit: rule.limit,

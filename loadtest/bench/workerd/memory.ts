@@ -35,7 +35,7 @@ const kept: ClientStore[] = [];
 /** @param requests the requests of each busy client. A quiet client sends one. */
 function fill(quiet: number, busy: number, requests: number): ClientStore {
   const rules = readRules([{ match: { path: "/**" }, limit: 100, window: "2m" }]);
-  const hashers = rules.map(({ version }) => new KeyHasher(new Uint32Array(8).fill(1), version));
+  const hashers = rules.map(({ ruleId }) => new KeyHasher(new Uint32Array(8).fill(1), ruleId));
   const scheduler = new VirtualScheduler(Date.now());
   const isolate: ReplayIsolate = new ReplayIsolate(
     {

@@ -156,7 +156,7 @@ function linkAddress(scope: Scope, { rule, key }: ClientCall): Scope {
 
   const others = scope.rules.selectCounters().flatMap((handle) => {
     const counter = `${handle.rule.key}` === "ip" ? lookUp(handle, IP_PREFIX + address) : undefined;
-    return counter ? [[handle.rule.version, counter.hash] as const] : [];
+    return counter ? [[handle.rule.ruleId, counter.hash] as const] : [];
   });
   return {
     ...scope,

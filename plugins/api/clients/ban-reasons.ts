@@ -21,7 +21,7 @@ async function fetchOwnStamp(
     source,
     "blocks",
     {
-      cursor: `${rule.version}.${previous}`,
+      cursor: `${rule.ruleId}.${previous}`,
       limit: 1,
     },
     "active",
@@ -46,7 +46,7 @@ function selectEntry(
   // The ban of a network is stored under the base rule, and applies to its plans and windows.
   const [{ rule }] = scope.rules.listByName(own.rule);
   const [base] = scope.rules.listByName(rule.baseRuleName ?? rule.name);
-  return { ruleVersion: base.rule.version, key: hash, network: ban.key };
+  return { ruleVersion: base.rule.ruleId, key: hash, network: ban.key };
 }
 
 async function fetchStamp(scope: Scope, outcome: CounterOutcome, ban: ClientBan): Promise<Stamp | undefined> {

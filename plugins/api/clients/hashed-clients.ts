@@ -77,7 +77,7 @@ export async function listClaims(
   hubs: HubsApi,
   handles: readonly RuleHandle[],
 ): Promise<readonly Claim[]> {
-  const byVersion = new Map(handles.map((handle) => [handle.rule.version, handle]));
+  const byVersion = new Map(handles.map((handle) => [handle.rule.ruleId, handle]));
   const first = handles[0]?.limiter;
   await first?.catchUpFully(scope.background);
   // Only the isolates know the clients that a banned network or a site-wide ban rejects.
@@ -139,7 +139,7 @@ export async function addHiddenBans(
   // The command has taken effect, so it must not fail here.
   const views = await hubs.fetchClaims(handles.map(({ rule }) => rule)).catch(() => []);
   const view = views.find(({ key }) => key === call.key);
-  const handle = handles.find(({ rule }) => rule.version === view?.ruleVersion) ?? (handles[0] as RuleHandle);
+  const handle = handles.find(({ rule }) => rule.ruleId === view?.ruleVersion) ?? (handles[0] as RuleHandle);
   const hashed = toCounter(handle, view ?? { key: call.key });
   await handle.limiter.catchUpFully(scope.background);
   const { bans } = await (await prepareBanSearch(scope, hubs, [hashed]))(hashed, view);

@@ -22,7 +22,7 @@ const UNHINTED_NETWORKS_MAX = 256;
 /** Returns the banned networks that apply under a rule, unless there are too many. Bans from code and imports have no hints. */
 function listBannedNetworks({ limiter, rule }: RuleHandle): readonly string[] {
   const tables = limiter.networks.merge();
-  const versions = limiter.rules.flatMap(({ name, version }) => (name === rule.name ? version : []));
+  const versions = limiter.rules.flatMap(({ name, ruleId }) => (name === rule.name ? ruleId : []));
   return [...new Set([SITE_VERSION, ...versions, ...limiter.groups.listNetworkVersions(rule.name)])]
     .flatMap((version) => listRanges(tables, version, UNHINTED_NETWORKS_MAX, Date.now()))
     .map(formatPrefix);

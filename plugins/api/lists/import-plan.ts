@@ -205,7 +205,7 @@ export function planBalance(importer: Importer, item: unknown): Omit<BalanceJob,
     .filter(([counter, { hash }]) => counter === handle && (!isActive || hash === entry.hash))
     .map(([, { hash, label }]): Target => {
       const wholeLabel = label && lookUp(handle, label)?.hash === hash ? label : undefined;
-      return { ruleVersion: rule.version, rule: rule.name, key: hash, label, wholeLabel, stamp };
+      return { ruleVersion: rule.ruleId, rule: rule.name, key: hash, label, wholeLabel, stamp };
     });
   if (first === undefined) {
     throw new BadRequest('"key" and "hash" name different clients; remove the one that is wrong');
@@ -226,7 +226,7 @@ function assertPreviousKey(
   if (!key || !hash || !hashId) {
     return;
   }
-  if (!rules.listCounters(rule).some((counter) => isHashedWith(secret, counter.rule.version, hashId))) {
+  if (!rules.listCounters(rule).some((counter) => isHashedWith(secret, counter.rule.ruleId, hashId))) {
     return;
   }
   if (listPreviousHashes(rules, secret, rule, [key]).some((previous) => previous.hash === hash)) {

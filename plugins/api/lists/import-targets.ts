@@ -59,7 +59,7 @@ export function findTargets(
     throw new BadRequest('expected "key", or the "hash" and "hashId" of an exported entry');
   }
 
-  const counter = named ?? counters.find((each) => isEarlierHashId(each, each.rule.version, hashId));
+  const counter = named ?? counters.find((each) => isEarlierHashId(each, each.rule.ruleId, hashId));
   if (counter === undefined) {
     throw new BadRequest(
       `the entry has no "key", and its hash was computed with another secret or another id of the rule ${quote(entry.rule)}. Set KEY_SECRET_PREVIOUS to the secret of the exported Worker, or fill in the key`,

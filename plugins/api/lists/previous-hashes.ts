@@ -46,7 +46,7 @@ export const isEarlierHashId = (handle: RuleHandle, version: string, hashId: str
   listEarlierSecrets(handle).some((secret) => isHashedWith(secret, version, hashId));
 
 function hashKeys(handle: RuleHandle, secret: Uint32Array, keys: readonly string[]): readonly PreviousHash[] {
-  const hasher = new KeyHasher(secret, handle.rule.version);
+  const hasher = new KeyHasher(secret, handle.rule.ruleId);
   // `limit` counts any text, also one that looks like the key of a request.
   const candidates = keys.flatMap((text) => [formatCustomKey(text), ...listCandidateKeys(handle, text)]);
 
@@ -65,9 +65,9 @@ function hashKeys(handle: RuleHandle, secret: Uint32Array, keys: readonly string
 
 /** A site-wide ban has the hash of the entered address, or the hash under which a rule has shown the client. */
 function listSiteHashings(counters: readonly RuleHandle[]): readonly AddressHashing[] {
-  const hashings = counters.flatMap(({ rule: { version, ipv4Prefix, ipv6Prefix } }) =>
-    [version, SITE_VERSION].map((hasherVersion) => ({
-      version: hasherVersion,
+  const hashings = counters.flatMap(({ rule: { ruleId, ipv4Prefix, ipv6Prefix } }) =>
+    [ruleId, SITE_VERSION].map((hasherVersion) => ({
+      ruleId: hasherVersion,
       ipv6Prefix,
       ...(ipv4Prefix !== undefined && { ipv4Prefix }),
     })),
@@ -80,8 +80,8 @@ function hashAddresses(
   secret: Uint32Array,
   keys: readonly string[],
 ): readonly PreviousHash[] {
-  const { version, ipv4Prefix = 32, ipv6Prefix } = hashing;
-  const hasher = new KeyHasher(secret, version);
+  const { ruleId, ipv4Prefix = 32, ipv6Prefix } = hashing;
+  const hasher = new KeyHasher(secret, ruleId);
 
   return keys.flatMap((text) => {
     const address = text.split("/")[0] as string;

@@ -3,7 +3,6 @@
 import type { Env } from "../../../platform/env.ts";
 import { withTimeout } from "../../../platform/timer.ts";
 import { getAuditorName } from "../../../shared/rules/ids/owner-name.ts";
-import type { Rule } from "../../../shared/rules/rule.ts";
 import type { DurationMs } from "../../../shared/time.ts";
 import { durationMs } from "../../../shared/time.ts";
 import type { AccuracyStats } from "../../accuracy/logic/messages.ts";
@@ -19,7 +18,7 @@ export const ACCURACY_CALL_MAX: DurationMs = durationMs(1_000);
  */
 export async function fetchAccuracy(
   env: Pick<Env, "KEY_OWNER">,
-  rules: readonly Pick<Rule, "version">[],
+  rules: readonly { readonly version: string }[],
 ): Promise<readonly AccuracyStats[]> {
   const versions = new Set(rules.map(({ version }) => version));
   const replies = await Promise.all(Array.from(versions, (version) => fetchFromAuditor(env, version)));

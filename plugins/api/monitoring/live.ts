@@ -100,7 +100,7 @@ class LiveStream {
     this.#context = context;
     this.#selected = selected;
     const counters = selected === undefined ? [] : context.api.accounts.listCounters(selected);
-    this.#selectedTags = counters.map(({ rule, hash }) => `${rule.version}.${getTagDigits(hash)}`);
+    this.#selectedTags = counters.map(({ rule, hash }) => `${rule.ruleId}.${getTagDigits(hash)}`);
     this.#watch =
       selected &&
       new ClientWatch(

@@ -29,10 +29,10 @@ export class CodeLimits {
     if (limit === "rule" && this.#versions.size === 0) {
       return;
     }
-    const { version } = this.#clients.rules[ruleIndex] as Rule;
+    const { ruleId } = this.#clients.rules[ruleIndex] as Rule;
     if (typeof limit === "number") {
-      this.#versions.add(version);
-    } else if (limit !== "rule" || !this.#versions.has(version)) {
+      this.#versions.add(ruleId);
+    } else if (limit !== "rule" || !this.#versions.has(ruleId)) {
       return;
     }
     const hasher = this.#clients.hashers[ruleIndex] as KeyHasher;
@@ -53,6 +53,6 @@ export class CodeLimits {
     if (limit !== undefined) {
       return limit === "rule" ? undefined : limit;
     }
-    return this.#isComplete || !this.#versions.has(getRuleAt(clients, slot).version) ? undefined : null;
+    return this.#isComplete || !this.#versions.has(getRuleAt(clients, slot).ruleId) ? undefined : null;
   }
 }

@@ -176,7 +176,7 @@ export class Tally {
   /** Converts a snapshot to named fields. Rules without requests are omitted. */
   toReading({ counts }: TallySnapshot): TallyReading {
     const rows = new Map<string, RuleCounts>();
-    for (const [index, { version, name, mode }] of this.rules.entries()) {
+    for (const [index, { ruleId, name, mode }] of this.rules.entries()) {
       const outcomes = sliceCounts(counts, index * OUTCOME_COUNT, OUTCOME_COUNT);
       if (outcomes.every((count) => count === 0)) {
         continue;
@@ -192,9 +192,9 @@ export class Tally {
         EXTRA_COUNTER_COUNT,
       );
       // Hubs expect one row per version, which the plans of a rule may share.
-      const known = rows.get(version);
-      rows.set(version, {
-        version,
+      const known = rows.get(ruleId);
+      rows.set(ruleId, {
+        version: ruleId,
         name,
         mode,
         counts: addVectors(outcomes, known?.counts),

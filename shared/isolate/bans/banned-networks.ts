@@ -55,7 +55,7 @@ export class BannedNetworks {
   readonly #versions: ReadonlyMap<string, string>;
 
   constructor(rules: readonly Rule[]) {
-    this.#versions = new Map(rules.toReversed().map(({ name, version }) => [name, version]));
+    this.#versions = new Map(rules.toReversed().map(({ name, ruleId }) => [name, ruleId]));
   }
 
   get id(): string {

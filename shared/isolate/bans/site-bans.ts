@@ -36,7 +36,7 @@ export function getSiteRule(): Rule {
   siteRule ??= {
     ...(parseRuleTable({ site: { limit: 1, window: "1m" } }).rules[0] as Rule),
     name: WHOLE_SITE,
-    version: SITE_VERSION,
+    ruleId: SITE_VERSION,
   };
   return siteRule;
 }

@@ -77,7 +77,7 @@ export class SampleBuffer {
       label,
       pop: clients.pop,
       sample,
-      cutoff: clients.knownClaims.cutoffs.get(limits.rule.version, now),
+      cutoff: clients.knownClaims.cutoffs.get(limits.rule.ruleId, now),
     });
     this.spreadSamples.push({ owner, request });
   }

@@ -78,14 +78,14 @@ export class HubRefusals {
 
     const flooded = this.#findFloodedRule(limited, now);
     const counts = countByRule(limited);
-    const rules = clients.rules.flatMap(({ version, window, blockFor = 0 }) => {
-      if ((counts.get(version) ?? 0) < this.#clientsMin) {
+    const rules = clients.rules.flatMap(({ ruleId, window, blockFor = 0 }) => {
+      if ((counts.get(ruleId) ?? 0) < this.#clientsMin) {
         return [];
       }
-      const { claimMs: knownMs = CLAIM_MAX } = clients.knownClaims.cutoffs.get(version, now) ?? {};
-      const claimMs = version === flooded ? durationMs(Math.max(knownMs, 2 * window, blockFor)) : knownMs;
+      const { claimMs: knownMs = CLAIM_MAX } = clients.knownClaims.cutoffs.get(ruleId, now) ?? {};
+      const claimMs = ruleId === flooded ? durationMs(Math.max(knownMs, 2 * window, blockFor)) : knownMs;
       const cutoff = { forMs: OVERLOAD_CUTOFF, claimMs };
-      return { ruleVersion: version, forMs: durationMs(OVERLOAD_CUTOFF + claimMs), cutoff };
+      return { ruleVersion: ruleId, forMs: durationMs(OVERLOAD_CUTOFF + claimMs), cutoff };
     });
 
     for (const { ruleVersion, forMs } of rules) {
@@ -96,9 +96,9 @@ export class HubRefusals {
 
   /** Returns what a new connection has to report to the hub. */
   listAssumed({ rules }: ClientStore, now: EpochMs): readonly AssumedShedding[] {
-    return rules.flatMap(({ version, name }): AssumedShedding[] => {
-      const until = this.#shedsUntil.get(version) ?? NEVER;
-      return until > now ? [[version, between(now, until), name]] : [];
+    return rules.flatMap(({ ruleId, name }): AssumedShedding[] => {
+      const until = this.#shedsUntil.get(ruleId) ?? NEVER;
+      return until > now ? [[ruleId, between(now, until), name]] : [];
     });
   }
 
@@ -119,7 +119,7 @@ export class HubRefusals {
 function countByRule(clients: readonly Client[]): ReadonlyMap<string, number> {
   const counts = new Map<string, number>();
   for (const { rule } of clients) {
-    counts.set(rule.version, (counts.get(rule.version) ?? 0) + 1);
+    counts.set(rule.ruleId, (counts.get(rule.ruleId) ?? 0) + 1);
   }
   return counts;
 }

@@ -244,7 +244,7 @@ export class ClientStore {
       return NEVER;
     }
     return knownClaims.getEnd(
-      (this.rules[table.getRuleIndex(slot)] as Rule).version,
+      (this.rules[table.getRuleIndex(slot)] as Rule).ruleId,
       getListTagAt(table, slot),
     );
   }
@@ -259,7 +259,7 @@ export class ClientStore {
       return false;
     }
     const { rule, localAllowance } = this.localLimits[this.table.getRuleIndex(slot)] as LocalLimits;
-    const isUnknown = (lacksLists && isEnforced(rule)) || this.knownClaims.isShedding(rule.version, now);
+    const isUnknown = (lacksLists && isEnforced(rule)) || this.knownClaims.isShedding(rule.ruleId, now);
     if (!isUnknown || localAllowance === 0) {
       return false;
     }
@@ -427,9 +427,9 @@ export class ClientStore {
     if (changed.length === 0) {
       return false;
     }
-    const versions = new Set(changed.map(({ rule }) => rule.version));
+    const versions = new Set(changed.map(({ rule }) => rule.ruleId));
     for (const { rule, lease } of this.records()) {
-      if (!versions.has(rule.version)) {
+      if (!versions.has(rule.ruleId)) {
         continue;
       }
       const { limits } = lease;

@@ -18,15 +18,15 @@ export const NO_OWNER = "no-owner";
  * Returns the name of the owner of `key`: a dedicated object, or with `owners = N` one of N shared objects.
  * The name includes the rule's version, so a new version starts with new counters.
  */
-export function getOwnerName(rule: Pick<Rule, "version" | "owners" | "lacksOwners">, key: KeyHash): string {
+export function getOwnerName(rule: Pick<Rule, "ruleId" | "owners" | "lacksOwners">, key: KeyHash): string {
   if (rule.lacksOwners) {
     return NO_OWNER;
   }
   if (rule.owners === 0) {
-    return `${rule.version}.${key}`;
+    return `${rule.ruleId}.${key}`;
   }
   const shard = Number.parseInt(key.slice(-SHARD_HEX_DIGITS), 16) % rule.owners;
-  return `${rule.version}.shared-${shard}`;
+  return `${rule.ruleId}.shared-${shard}`;
 }
 
 /** Returns the name of the Durable Object that measures a rule's accuracy. An erasure reaches it without the plug-in. */

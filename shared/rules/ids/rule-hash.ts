@@ -16,7 +16,7 @@ import { hashVersion } from "./rule-versions.ts";
  * Hashes a rule into its version. Equivalent spellings get the same version, such as methods in another
  * order, or a path with a trailing slash.
  */
-export function computeVersion(rule: Omit<Rule, "name" | "version">): string {
+export function computeVersion(rule: Omit<Rule, "name" | "ruleId">): string {
   const { paths, methods } = rule.match;
   const [path = EVERY_PATH] = paths;
   const match = [canonicalizePattern(path), methods === undefined ? null : [...methods].sort()];
@@ -26,7 +26,7 @@ export function computeVersion(rule: Omit<Rule, "name" | "version">): string {
 }
 
 /** Returns the fields that are hashed only if a rule uses them. */
-function getOptionalHashFields(rule: Omit<Rule, "name" | "version">): unknown[] {
+function getOptionalHashFields(rule: Omit<Rule, "name" | "ruleId">): unknown[] {
   const { limit, burst, lease, grace, cost, costBy, blockFor, owners, missing, ipv6Prefix, plan } = rule;
   const { isCandidate, action } = rule;
   const { paths, methods: _, ...conditions } = rule.match;

@@ -34,16 +34,16 @@ export interface SiteEntry {
 }
 
 /** How an address is hashed. */
-export type AddressHashing = Pick<Rule, "version" | "ipv4Prefix" | "ipv6Prefix">;
+export type AddressHashing = Pick<Rule, "ruleId" | "ipv4Prefix" | "ipv6Prefix">;
 
-export const DEFAULT_HASHING: AddressHashing = { version: SITE_VERSION, ipv6Prefix: 64 };
+export const DEFAULT_HASHING: AddressHashing = { ruleId: SITE_VERSION, ipv6Prefix: 64 };
 
 const HASHED_KEY = /^hash=([\da-f]{32})((?:0[1-9a-f]|1[\da-f]|20)(?:[2-7][\da-f]|80))$/;
 
 export const formatHashedKey = (
-  { version, ipv4Prefix = 32, ipv6Prefix }: AddressHashing,
+  { ruleId, ipv4Prefix = 32, ipv6Prefix }: AddressHashing,
   hash: string,
-): string => `hash=${version}${getTagDigits(hash)}${hex64(0, (ipv4Prefix << 8) | ipv6Prefix).slice(-4)}`;
+): string => `hash=${ruleId}${getTagDigits(hash)}${hex64(0, (ipv4Prefix << 8) | ipv6Prefix).slice(-4)}`;
 
 /** Parses a network, or the key of a hashed address. */
 export function parseSiteKey(key: string): SiteEntry | undefined {

@@ -136,7 +136,7 @@ export function compileLowestPlanCondition(rule: Rule, rules: readonly Rule[]): 
   if (part?.kind !== "header") {
     return [];
   }
-  const plans = rules.filter(({ version }) => version === rule.version).sort((a, b) => a.limit - b.limit);
+  const plans = rules.filter(({ ruleId }) => ruleId === rule.ruleId).sort((a, b) => a.limit - b.limit);
   let lower: readonly (Condition | undefined)[] | undefined;
   return [
     (attributes) => {

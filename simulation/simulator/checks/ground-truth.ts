@@ -81,7 +81,7 @@ export class ClientHistory {
     this.ruleIndex = ruleIndex;
     this.client = client;
     this.key = key;
-    this.account = `${rule.version}.${key}`;
+    this.account = `${rule.ruleId}.${key}`;
     this.#tagLo = tagLo;
     this.orders = new CommandHistory(rule);
   }
@@ -225,7 +225,7 @@ export class GroundTruth extends Observer {
   }
 
   #findChanges({ ruleVersion }: RuleChange): ChangeHistory | undefined {
-    return this.ruleChanges[this.world.rules.findIndex(({ version }) => version === ruleVersion)];
+    return this.ruleChanges[this.world.rules.findIndex(({ ruleId }) => ruleId === ruleVersion)];
   }
 
   /** Lists the limits of a client's rule that may apply to an isolate between two times. */

@@ -13,7 +13,7 @@ export class UnstoredUsage {
   onLeaseRequestSent(isolate: Isolate, { source, seq, rule }: LeaseRequest): void {
     const { knownClaims, rules } = isolate.clients;
     const failsClosed = rules.some(
-      ({ version, onFailure }) => version === rule.version && onFailure === "closed",
+      ({ ruleId, onFailure }) => ruleId === rule.version && onFailure === "closed",
     );
     if (knownClaims.isShedding(rule.version, isolate.now()) && !failsClosed) {
       this.#duringShedding.add(`${source} ${seq}`);

@@ -46,7 +46,7 @@ export const SHEDDING_MUTANTS: readonly Mutant[] = [
   {
     name: "an isolate keeps the local allowance while a rule sheds",
     seed: 6,
-    edits: [edit("isolate/clients/clients.ts", "this.knownClaims.isShedding(rule.version, now)", "false")],
+    edits: [edit("isolate/clients/clients.ts", "this.knownClaims.isShedding(rule.ruleId, now)", "false")],
     ...SMALL_HUBS,
   },
   {

@@ -27,9 +27,7 @@ it.each(Object.entries(RELEASED_RULES))("%s keeps its released rules without RUL
   const { ok, rules } = parseRules(vars.RULES);
   expect(ok).toBe(true);
   expect(
-    Object.fromEntries(
-      rules.map(({ name, version, threshold, grace }) => [name, [version, threshold, grace]]),
-    ),
+    Object.fromEntries(rules.map(({ name, ruleId, threshold, grace }) => [name, [ruleId, threshold, grace]])),
   ).toEqual(released);
   expect(vars).not.toHaveProperty("RULE_IDS");
 });

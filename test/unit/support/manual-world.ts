@@ -55,14 +55,14 @@ export function ruleWith(fields: Partial<Rule> = {}): Rule {
       align: "clock",
     },
   ]) as [Rule];
-  return { ...rule, version: "0123456789abcdef", ...others };
+  return { ...rule, ruleId: "0123456789abcdef", ...others };
 }
 
 /** Returns rules named `a`, `b`, … with the given fields. */
 export const createRules = (...ruleFields: readonly Partial<Rule>[]): Rule[] =>
   ruleFields.map((fields, at) => {
     const digit = "abcdef"[at] ?? "0";
-    return ruleWith({ name: digit, version: digit.repeat(16), ...fields });
+    return ruleWith({ name: digit, ruleId: digit.repeat(16), ...fields });
   });
 
 /** One isolate. */
@@ -133,7 +133,7 @@ export function takeDueCall(sender: LeaseSender, now: EpochMs): SentLeaseRequest
 }
 
 export function buildCommand(rule: Rule, client: string, action: CommandAction, now: EpochMs): Command {
-  const hasher = new KeyHasher(SECRET, rule.version);
+  const hasher = new KeyHasher(SECRET, rule.ruleId);
   const key = hasher.hash(`ip=${client}`);
   hasher.tag(`ip=${client}`);
   return {
@@ -164,7 +164,7 @@ export class ManualWorld {
     // Most tests send too few requests for a lease in production. Here a client gets one from its first request on, or in a long
     // window from its second.
     const leaseAfter = rules.some(({ window }) => isLongWindow(window)) ? 2 : 0;
-    const hashers = rules.map((rule) => new KeyHasher(SECRET, rule.version));
+    const hashers = rules.map((rule) => new KeyHasher(SECRET, rule.ruleId));
     this.nodes = Array.from({ length: nodes }, (_, index) => {
       const isolate = index.toString(16).padStart(16, "0");
       const options = {
@@ -413,7 +413,7 @@ export class ManualWorld {
   /** Returns the first owner under a rule. */
   owner(rule: Rule | undefined = this.rules[0]): Owner {
     for (const [name, owner] of this.owners) {
-      if (name.startsWith(rule?.version ?? "")) {
+      if (name.startsWith(rule?.ruleId ?? "")) {
         return owner;
       }
     }

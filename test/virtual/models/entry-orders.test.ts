@@ -22,7 +22,7 @@ const toPlace = (version: string, digit: number | string): Place => ({
   hash: `${digit}`.repeat(32),
   hashId: `${digit}`,
 });
-const [A, B, C] = rules.map(({ version }, index) => toPlace(version, index)) as [Place, Place, Place];
+const [A, B, C] = rules.map(({ ruleId }, index) => toPlace(ruleId, index)) as [Place, Place, Place];
 /** The rule of A under two other secrets. */
 const [A2, A3] = [toPlace(A.version, "a"), toPlace(A.version, "b")];
 const addresses = [A, B, C, A2, A3];

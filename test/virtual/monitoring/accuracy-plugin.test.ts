@@ -131,7 +131,7 @@ describe("the auditor of a rule", () => {
 /** Splits 5,000 IP addresses into those that are audited under this secret and rule, and the others. */
 async function splitAddresses(secret: string, rule: Rule) {
   const sample = new AuditSelection(await deriveSecret("sample", secret));
-  const hasher = new KeyHasher(await deriveSecret("keys", secret), rule.version);
+  const hasher = new KeyHasher(await deriveSecret("keys", secret), rule.ruleId);
   const found = { audited: [] as string[], others: [] as string[] };
   for (let n = 0; n < 5_000; n += 1) {
     const ip = `10.0.${n >> 8}.${n & 255}`;
@@ -182,7 +182,7 @@ describe("an isolate", () => {
     await site.advance(2);
     const reports = listReports();
     expect(reports).toMatchObject([
-      { seq: 1, rule: { version: rule.version }, windows: [{ complete: true }] },
+      { seq: 1, rule: { version: rule.ruleId }, windows: [{ complete: true }] },
     ]);
     const [{ windows } = { windows: [] }] = reports;
     expect(windows.flatMap(({ rows }) => rows.map(([, ...row]) => row))).toEqual([[1, 3, 2, 0]]);
@@ -218,7 +218,7 @@ describe("an isolate", () => {
     }
     await site.advance(2 * MINUTE);
     const [totals] = await caller.run(() =>
-      caller.onecount.load("internals").fetchAccuracy(caller.env as never, [rule]),
+      caller.onecount.load("internals").fetchAccuracy(caller.env as never, [{ version: rule.ruleId }]),
     );
     expect(totals?.admitted).toBeGreaterThan(0);
     expect(totals?.over).toBe(0);

@@ -253,7 +253,7 @@ export class Follower {
     const { listed, knownClaims } = connected;
     const rule = rules[index] as Rule;
     const mayHaveAutoBan =
-      rule.blockFor !== undefined && group.version === rule.version && !knownClaims.isEmpty;
+      rule.blockFor !== undefined && group.version === rule.ruleId && !knownClaims.isEmpty;
     if (!(group.isListed || mayHaveAutoBan) || !appliesToKey(group, key)) {
       return false;
     }
@@ -414,16 +414,19 @@ export class Follower {
   buildGather(groups: readonly EarlierGroup[], { index, key }: ClientKey): ActionByKind<"gather"> {
     const { rules, clients } = this.#limiter;
     const [rule, hasher] = [rules[index] as Rule, clients.hashers[index] as KeyHasher];
-    const plans = rules.filter(({ version }) => version === rule.version);
+    const plans = rules.filter(({ ruleId }) => ruleId === rule.ruleId);
     return {
       kind: "gather",
-      place: toPlace({ ...rule, hasher, hashId: getHashId(hasher), keyId: getKeyId(rule) }, key),
+      place: toPlace(
+        { ...rule, version: rule.ruleId, hasher, hashId: getHashId(hasher), keyId: getKeyId(rule) },
+        key,
+      ),
       sources: groups.map((group) => ({
         ...toPlace(group, key),
         // An isolate that has been disconnected does not know whether the group has come into use again.
         retires: Date.now() >= group.idleAt && !this.#listed.isOutdated,
       })),
-      planLimits: groups.some(({ version }) => version !== rule.version)
+      planLimits: groups.some(({ version }) => version !== rule.ruleId)
         ? plans.map(({ plan, sharesId, limit }) => [(sharesId && plan?.name) || "", limit])
         : undefined,
     };

@@ -143,7 +143,7 @@ export class GroupDirectory {
   #listCounters(index: number): readonly [number, ...number[]] {
     const rules = this.#rules;
     const isFirst = (rule: Rule, at: number): boolean =>
-      rule.name === rules[index]?.name && rules.findIndex(({ version }) => version === rule.version) === at;
+      rule.name === rules[index]?.name && rules.findIndex(({ ruleId }) => ruleId === rule.ruleId) === at;
     return rules.flatMap((rule, at) => (isFirst(rule, at) ? at : [])) as [number, ...number[]];
   }
 
@@ -167,7 +167,7 @@ export class GroupDirectory {
       const index = this.#rules.findIndex((rule) => rule.name === name);
       versions = this.#select(index, (counters, sources) =>
         sources.groups
-          .filter(({ isNetwork, version }) => isNetwork && version !== counters[0].version)
+          .filter(({ isNetwork, version }) => isNetwork && version !== counters[0].ruleId)
           .filter(createOwnershipCheck(counters, sources))
           .map(({ version }) => version),
       );

@@ -31,7 +31,7 @@ export function openAccount<Address extends AccountAddress>(
   ctx: WaitUntilContext | undefined,
   named?: Pick<NamedKey, "label">,
 ): RemoteAccount<Address> {
-  const rule = { ...current, version: address.version, owners: address.owners };
+  const rule = { ...current, ruleId: address.version, owners: address.owners };
   const key = { ...parseKeyHash(address.hash), ...named, limit: "stored" } as const;
   return { address, rule, call: (action) => callOwner(env, rule, key, action, ctx) };
 }

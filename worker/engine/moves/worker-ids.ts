@@ -5,7 +5,7 @@ import { listLimiters, readIds } from "../config/rule-reader.ts";
 import type { Settings } from "../config/settings.ts";
 import type { WorkerIds } from "./group-directory.ts";
 
-type NamedId = Pick<Rule, "name" | "version">;
+type NamedId = Pick<Rule, "name" | "ruleId">;
 
 /** The rules of the limiters that this isolate has built from one `env`, by their ids. Handlers may have created some. */
 const built = new WeakMap<object, Map<string, NamedId>>();
@@ -14,7 +14,7 @@ export function listWorkerIds(env: Env, settings: Settings, rules: readonly Rule
   const byId = built.get(env) ?? new Map<string, NamedId>();
   built.set(env, byId);
   for (const rule of rules) {
-    byId.set(rule.version, rule);
+    byId.set(rule.ruleId, rule);
   }
 
   // This parses the rules of all limiters, so it waits until a hub has named another id.

@@ -274,7 +274,7 @@ export async function listOwnBans(scope: Scope, key: string): Promise<readonly N
     .filter(isOwn)
     .map(({ network }) => parseSiteKey(network) as SiteEntry);
   const underRules = handles.flatMap(({ limiter, rule }) =>
-    [rule.version, ...limiter.groups.listNetworkVersions(rule.name)].flatMap((ruleVersion) =>
+    [rule.ruleId, ...limiter.groups.listNetworkVersions(rule.name)].flatMap((ruleVersion) =>
       limiter.networks
         .findByVersion(ruleVersion, client, Date.now())
         .filter(isOwn)

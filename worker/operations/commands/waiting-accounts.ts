@@ -89,7 +89,7 @@ export async function convertOverrides(
   entries: readonly StoredEntry[],
 ): Promise<readonly StoredEntry[]> {
   const findEditedRule = (entry: StoredEntry): Rule | undefined => {
-    const isCurrent = counters.some(({ rule }) => rule.version === entry.ruleVersion);
+    const isCurrent = counters.some(({ rule }) => rule.ruleId === entry.ruleVersion);
     const hasRate = entry.limit !== undefined && entry.limit > 0 && !isUnlimited(entry.limit);
     return hasRate && !isCurrent ? findFollowingRule(counters, entry)?.rule : undefined;
   };

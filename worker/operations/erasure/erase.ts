@@ -44,7 +44,7 @@ export async function eraseClient(
     // The account may have moved to an address that this deployment cannot compute.
     await Promise.all(
       peers.map(({ version, owners, hash }) =>
-        erase({ ...parseKeyHash(hash), rule: { ...key.rule, version, owners } }),
+        erase({ ...parseKeyHash(hash), rule: { ...key.rule, ruleId: version, owners } }),
       ),
     );
   };
@@ -63,7 +63,7 @@ export async function eraseClient(
     ),
   );
   const atAuditors = targets.map(({ handle, keys }) => {
-    const name = getAuditorName(handle.rule.version);
+    const name = getAuditorName(handle.rule.ruleId);
     const tags = keys.map(({ hash }) => getTagDigits(hash));
     return callWithTimeout(name, () => env.KEY_OWNER.getByName(name).forget(tags, name));
   });

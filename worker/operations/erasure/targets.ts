@@ -75,13 +75,13 @@ export async function planErasure(
 
     const resolved = resolveKeys(handle);
     const earlier = handle.limiter.groups.listAll(handle.index).filter(({ role }) => role !== "base");
-    const hashers = [...secrets.map((secret) => new KeyHasher(secret, rule.version)), hasher];
+    const hashers = [...secrets.map((secret) => new KeyHasher(secret, rule.ruleId)), hasher];
     const stored = resolved.flatMap(({ key }) => [
       ...earlier
         .filter((group) => appliesToKey(group, key))
         .map(({ version, owners, hasher }) => ({
           ...parseKeyHash(hasher.hash(key)),
-          rule: { ...rule, version, owners },
+          rule: { ...rule, ruleId: version, owners },
         })),
       ...hashers.map((one) => ({ ...parseKeyHash(one.hash(key)), rule, change })),
     ]);

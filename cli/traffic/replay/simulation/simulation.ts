@@ -53,7 +53,7 @@ export class ReplaySimulation {
         isolate.hear(announcement);
       }
     });
-    const hashers = rules.map((rule) => new KeyHasher(secret, rule.version));
+    const hashers = rules.map((rule) => new KeyHasher(secret, rule.ruleId));
     const environment: IsolateEnvironment = {
       scheduler: this.#scheduler,
       owners: this.#owners,

@@ -8,12 +8,12 @@ import { ruleWith } from "../../support/manual-world.ts";
 import { at, T0 } from "../../support/test-owner.ts";
 
 const rule = ruleWith();
-const hasher = new KeyHasher(new Uint32Array(8), rule.version);
+const hasher = new KeyHasher(new Uint32Array(8), rule.ruleId);
 const getKey = (client: number): string => hasher.hash(`ip=${client}`);
 
 /** Returns a claim that expires the given number of seconds after T0. */
 const createClaim = (client: number, untilSecond: number): RetainedAnnouncement => {
-  const fields = { key: getKey(client), ruleVersion: rule.version, epoch: 1, version: 1, recall: [] };
+  const fields = { key: getKey(client), ruleVersion: rule.ruleId, epoch: 1, version: 1, recall: [] };
   return retainAnnouncement({ ...fields, claimedMs: durationMs(1_000 * untilSecond) }, T0);
 };
 

@@ -114,7 +114,7 @@ it("a client gets the same decisions with a full record as with only a table ent
 
 it("each rule of a request is charged once, although their entries evict each other from a full set", () => {
   const rules = Array.from({ length: 9 }, (_, index) =>
-    ruleWith({ name: `r${index}`, version: `${index}`.repeat(16), limit: 9, threshold: 5 }),
+    ruleWith({ name: `r${index}`, ruleId: `${index}`.repeat(16), limit: 9, threshold: 5 }),
   );
   const world = new ManualWorld({ rules, sets: 1 });
   expect(world.request(0).decision).toMatchObject({ admitted: true, how: "credit" });

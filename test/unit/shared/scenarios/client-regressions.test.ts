@@ -279,7 +279,7 @@ it("if the first rule's owner is down, concurrent requests that wait for the sec
   const rule = { limit: 3, window: "1m", threshold: 1, on_failure: "local" };
   const { world, decisions, request } = createLondonWorld([rule, { ...rule, limit: 100 }]);
   const [first] = world.rules;
-  world.drawCrash = ({ name }) => (name.startsWith(first?.version ?? "") ? "before" : undefined);
+  world.drawCrash = ({ name }) => (name.startsWith(first?.ruleId ?? "") ? "before" : undefined);
   for (let sent = 0; sent < 6; sent += 1) {
     request();
   }

@@ -337,7 +337,7 @@ describe("a lease", () => {
 describe("quota reserved for a request that another rule rejected", () => {
   it("is released, so that the whole limit can still be used", () => {
     const other = ruleWith({
-      version: "fedcba9876543210",
+      ruleId: "fedcba9876543210",
       limit: 1,
       threshold: 1,
       deadline: durationMs(5_000),

@@ -21,7 +21,7 @@ const createWorld = (a: Partial<Rule>, b: Partial<Rule> = {}, nodes = 1): Manual
 
 /** Returns the outcomes after 3 s. Lease requests under the rule `lost` never arrive. */
 function getOutcomes(world: ManualWorld, requests: readonly Request[], lost?: number): readonly unknown[] {
-  const isLost = (version: string): boolean => lost !== undefined && version === world.rules[lost]?.version;
+  const isLost = (version: string): boolean => lost !== undefined && version === world.rules[lost]?.ruleId;
   for (let ms = 0; ms < 3_000; ms += LATENCY_MS) {
     world.deliverInFlight(
       (message) => message.kind !== "lease-request" || !isLost(message.leaseRequest.rule.version),

@@ -84,7 +84,7 @@ export class Owners {
 
   /** The record of this call expires at once, because no call is retried. */
   buildCommand({ version, hash }: Place, action: CommandAction): Command {
-    const rule = this.#rules.find((one) => one.version === version) as Rule;
+    const rule = this.#rules.find((one) => one.ruleId === version) as Rule;
     const fields = buildLimitFields(rule, getWindowAlignment(rule, 0, NOW), "stored");
     return { ...fields, key: hash, action, call: { id: "0".repeat(16), sentAt: epochMs(1) } };
   }

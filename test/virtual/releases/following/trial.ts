@@ -271,7 +271,7 @@ export class Trial {
       {
         ...latest,
         source: undefined,
-        pin: mayRename && rule ? `${rule.version}.${hashShape(rule)}` : latest.pin,
+        pin: mayRename && rule ? `${rule.ruleId}.${hashShape(rule)}` : latest.pin,
       },
       // An undone edit, and a rollback.
       { ...this.#pick(this.#history), pin: latest.pin },

@@ -50,7 +50,7 @@ it("rejects two files that have different rules with the same name", () => {
 it("prints the entry that keeps the counters of a renamed rule", () => {
   const RULE_IDS = { api: buildEntry(PLANS) };
   const before = getReport(createProject({ RULES: { api: PLANS }, RULE_IDS })).rules.map(
-    ({ version }) => version,
+    ({ ruleId }) => ruleId,
   );
 
   const RULES = { v1: { ...PLANS, limit: 5_000 } };
@@ -59,7 +59,7 @@ it("prints the entry that keeps the counters of a renamed rule", () => {
 
   const pasted = `{ ${/counters: (.*)\. If/.exec(warnings[0]?.text ?? "")?.[1]} }`;
   const after = getReport(createProject({ RULES, RULE_IDS: pasted }));
-  expect([after.warnings, after.rules.map(({ version }) => version)]).toEqual([[], before]);
+  expect([after.warnings, after.rules.map(({ ruleId }) => ruleId)]).toEqual([[], before]);
 });
 
 it.each<[string, string, Files, boolean]>([

@@ -18,7 +18,7 @@ import { AuditedIsolate } from "../../../support/audited-isolate.ts";
 import { T0 } from "../../../support/test-owner.ts";
 
 const rule = ruleWith({ name: 'lo"g\\in', mode: "enforce" });
-const shadow = ruleWith({ name: "quiet", mode: "shadow", limit: 3, version: "b".repeat(16) });
+const shadow = ruleWith({ name: "quiet", mode: "shadow", limit: 3, ruleId: "b".repeat(16) });
 
 /** Returns the metrics of a hub after one isolate has reported every kind of counter. */
 function buildHubMetrics() {
@@ -153,8 +153,8 @@ describe("the OpenMetrics output", () => {
       ruleWith({ name: "login", mode: "shadow" }),
       ruleWith({ name: "login", mode: "enforce" }),
     ];
-    const counted = versions.map(({ version, name, mode }) => ({
-      version,
+    const counted = versions.map(({ ruleId, name, mode }) => ({
+      version: ruleId,
       name,
       mode,
       counts: OUTCOMES.map(() => 1),

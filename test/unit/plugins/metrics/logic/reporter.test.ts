@@ -38,7 +38,7 @@ import { T0 } from "../../../support/test-owner.ts";
 import { createReport, Hub, ISOLATE_STATUS, readReport } from "../test-hub.ts";
 import { createScheduler } from "../test-scheduler.ts";
 
-const rules = [ruleWith({ name: "a" }), ruleWith({ name: "b", limit: 7, version: "b".repeat(16) })];
+const rules = [ruleWith({ name: "a" }), ruleWith({ name: "b", limit: 7, ruleId: "b".repeat(16) })];
 const createDecision = (index: number): Decision => createRefusal(rules[index] as (typeof rules)[number]);
 const at = (ms: number): EpochMs => epochMs(T0 + ms);
 

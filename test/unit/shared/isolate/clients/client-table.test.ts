@@ -142,7 +142,7 @@ describe("the client table", () => {
 
 /** Creates an isolate with a small table. Its owners are unreachable, so no request keeps waiting. */
 function createIsolate(sets: number, ...rules: readonly Rule[]) {
-  const hashers = rules.map((rule) => new KeyHasher(new Uint32Array(8), rule.version));
+  const hashers = rules.map((rule) => new KeyHasher(new Uint32Array(8), rule.ruleId));
   const options = { isolate: "f".repeat(16), pop: "LHR", seed: 7, rules, hashers, table: { sets } };
   const clients = new ClientStore(options);
   const requests = new RequestDecider(clients, { enforce: true });
@@ -173,7 +173,7 @@ function createIsolate(sets: number, ...rules: readonly Rule[]) {
     evict: (client: number, ms = 0): void => table.remove(find(client, ms), at(ms)),
     announce: (client: number, ms: number, version = 1, forMs: number = MINUTE): void => {
       const [claimedMs, askFirstMs] = [durationMs(forMs), durationMs(forMs)];
-      const claim = { ruleVersion: rules[0]?.version ?? "", epoch: 1, version, claimedMs, askFirstMs };
+      const claim = { ruleVersion: rules[0]?.ruleId ?? "", epoch: 1, version, claimedMs, askFirstMs };
       applyAnnouncement(clients, { ...claim, key: getKey(client), recall: [] }, at(ms), 0);
     },
     used: (client: number, ms = 0): number =>
@@ -322,7 +322,7 @@ describe("a full set", () => {
   });
 
   it("reuses an entry without the previous client's rule, counter or record", () => {
-    const rules = [ruleWith(), ruleWith({ version: "f".repeat(16) })];
+    const rules = [ruleWith(), ruleWith({ ruleId: "f".repeat(16) })];
     const { clients, table, announce, find } = createIsolate(1, ...rules);
     for (const client of all) {
       announce(client, 0);

@@ -13,7 +13,7 @@ import { getOutcome, ManualWorld, ruleWith } from "../../../support/manual-world
 import { at, MINUTE, T0 } from "../../../support/test-owner.ts";
 
 const claim = {
-  ruleVersion: ruleWith().version,
+  ruleVersion: ruleWith().ruleId,
   epoch: 1,
   version: 1,
   recall: [],

@@ -12,13 +12,13 @@ import { ManualWorld, ruleWith } from "../../../support/manual-world.ts";
 import { at, MINUTE } from "../../../support/test-owner.ts";
 
 const rule = ruleWith();
-const hasher = new KeyHasher(new Uint32Array(8), rule.version);
+const hasher = new KeyHasher(new Uint32Array(8), rule.ruleId);
 const getKey = (client: number): string => hasher.hash(`ip=${client}`);
 
 describe("an isolate that receives a claim for a new client every second", () => {
   const announce = (clients: ClientStore, client: number, now: EpochMs): void => {
     const claim = {
-      ruleVersion: rule.version,
+      ruleVersion: rule.ruleId,
       epoch: 1,
       version: 1,
       claimedMs: MINUTE,

@@ -416,7 +416,7 @@ describe("a lease request", () => {
 });
 
 describe("a report without waiting requests", () => {
-  const claim = { key: KEY, ruleVersion: ruleWith().version, epoch: 1, claimedMs: MINUTE, recall: [] };
+  const claim = { key: KEY, ruleVersion: ruleWith().ruleId, epoch: 1, claimedMs: MINUTE, recall: [] };
   /** Returns a sender whose report is due 25 ms after T0. */
   const createReportingSender = (): LeaseSender => {
     const { clients } = new ManualWorld().node(0);

@@ -54,7 +54,7 @@ function createSite(fields: object, nothingFails = true) {
     change(terms: Partial<RuleChange>, lastsMs = HOUR): RuleChange {
       const change = {
         ...stampNextChange(made, durationMs(lastsMs), now(), 0),
-        ruleVersion: rules[0]?.version ?? "",
+        ruleVersion: rules[0]?.ruleId ?? "",
         ...terms,
       };
       made.push(change);

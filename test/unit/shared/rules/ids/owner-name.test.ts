@@ -9,14 +9,14 @@ const hashClient = (n: number): string => hasher.hash(`ip=10.${n >> 16}.${(n >> 
 
 describe("the owner of a key", () => {
   test("is dedicated to that key, and is named after the rule's version and the key's hash", () => {
-    expect(getOwnerName({ version, owners: 0 }, key)).toBe(`${version}.${key}`);
+    expect(getOwnerName({ ruleId: version, owners: 0 }, key)).toBe(`${version}.${key}`);
   });
 
   test("with shared owners is chosen by the last 32 bits of the hash", () => {
-    expect(getOwnerName({ version, owners: 1 }, key)).toBe(`${version}.shared-0`);
-    expect(getOwnerName({ version, owners: 64 }, key)).toBe(`${version}.shared-63`);
-    expect(getOwnerName({ version, owners: 4_096 }, key)).toBe(`${version}.shared-${0xeff}`);
-    expect(getOwnerName({ version, owners: 4_096 }, `${key.slice(0, -8)}ffffffff`)).toBe(
+    expect(getOwnerName({ ruleId: version, owners: 1 }, key)).toBe(`${version}.shared-0`);
+    expect(getOwnerName({ ruleId: version, owners: 64 }, key)).toBe(`${version}.shared-63`);
+    expect(getOwnerName({ ruleId: version, owners: 4_096 }, key)).toBe(`${version}.shared-${0xeff}`);
+    expect(getOwnerName({ ruleId: version, owners: 4_096 }, `${key.slice(0, -8)}ffffffff`)).toBe(
       `${version}.shared-4095`,
     );
   });
@@ -24,7 +24,7 @@ describe("the owner of a key", () => {
   test("is one of the rule's shared owners, which get about equal numbers of keys", () => {
     const counts = new Map<string, number>();
     for (let n = 0; n < 16_000; n += 1) {
-      const name = getOwnerName({ version, owners: 64 }, hashClient(n));
+      const name = getOwnerName({ ruleId: version, owners: 64 }, hashClient(n));
       counts.set(name, (counts.get(name) ?? 0) + 1);
     }
     expect(counts.size).toBe(64);
@@ -36,6 +36,8 @@ describe("the owner of a key", () => {
 
   test("does not depend on the part of the hash that aligns the key's windows", () => {
     const [a, b] = [key, `ffffffffffffffff${key.slice(16)}`];
-    expect(getOwnerName({ version, owners: 4_096 }, a)).toBe(getOwnerName({ version, owners: 4_096 }, b));
+    expect(getOwnerName({ ruleId: version, owners: 4_096 }, a)).toBe(
+      getOwnerName({ ruleId: version, owners: 4_096 }, b),
+    );
   });
 });

@@ -3,7 +3,7 @@ import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { epochMs } from "../../../../../shared/time.ts";
 import { cases } from "../../../../length.ts";
-import { PREVIOUS } from "../../../../previous-release.ts";
+import { PREVIOUS, readRuleId } from "../../../../previous-release.ts";
 import { type Code, current, previous } from "../../../support/released-code.ts";
 
 const LOGIN = { limit: 20, window: "1m" };
@@ -22,7 +22,7 @@ function getIds(
     parseRuleTable({ login: { ...login, limit: 4_999 } }, shared),
     parseRuleTable({ login }, parseRuleIds({ login: "malformed" }, epochMs(0)).ids),
   ];
-  return results[0]?.ok ? results.flatMap(({ rules }) => rules.map(({ version }) => version)) : undefined;
+  return results[0]?.ok ? results.flatMap(({ rules }) => rules.map(readRuleId)) : undefined;
 }
 
 /** The fields that affect counting. Some combinations of their values are invalid. */

@@ -51,7 +51,7 @@ describe("the defaults of rules in code", () => {
   it("keeps the counter's id across edits and plans", () => {
     const before = parse({ limit: 5, window: "1m" });
     const after = parse({ limit: 500, limits: { pro: 1_000 }, window: "1m", match: { path: "/v2/*" } });
-    expect(after.map(({ version }) => version)).toEqual([before[0].version, before[0].version]);
+    expect(after.map(({ ruleId }) => ruleId)).toEqual([before[0].ruleId, before[0].ruleId]);
     expect(after[1]?.plan).toMatchObject({ by: "code", name: "pro" });
   });
 

@@ -74,7 +74,7 @@ function decide(
 /** Returns whether the exact counter allows each request. It shares no code with the limiter. */
 function decideExactly(rules: readonly Rule[], requests: readonly TestRequest[]): readonly boolean[] {
   const oracle = new ExactCounter();
-  const hashers = rules.map((rule) => new KeyHasher(SECRET, rule.version));
+  const hashers = rules.map((rule) => new KeyHasher(SECRET, rule.ruleId));
   return requests.map(({ at, client, target }) =>
     oracle.admits(
       epochMs(START + at),
