@@ -2,7 +2,7 @@
  * Keeps a hub's record of the rule ids and secrets that isolates run. While a rule has one group, the record never changes,
  * so it is written and sent at most once. Once it has several, the hubs tell each other until when each is in use.
  */
-import { IDEMPOTENCY_TTL } from "../protocol/commands.ts";
+import { CREDIT_REFUND_TTL } from "../protocol/credits.ts";
 import { hasGroup, type ListedGroup, RETAINED_WINDOWS, type RuleUse } from "../protocol/groups.ts";
 
 /** A connection marks its rules as used for this long, which bounds the writes. */
@@ -28,7 +28,7 @@ function isContested(use: RuleUse, uses: readonly RuleUse[], groups: readonly Li
 }
 
 /**
- * A use is needed while its accounts and idempotency keys last, and while it says how a group's keys are formed. After a rename,
+ * A use is needed while its accounts last or a refund can reach them, and while it says how a group's keys are formed. After a rename,
  * it is also the only record that the groups under its name belong to the rule that has its id now.
  */
 function isNeeded(
@@ -37,8 +37,8 @@ function isNeeded(
   groups: readonly ListedGroup[],
   now: number,
 ): boolean {
-  const windows = (use.rule === "" ? uses : [use]).map(({ unlistedMs }) => RETAINED_WINDOWS * unlistedMs);
-  if ((use.usedUntil ?? now) + Math.max(IDEMPOTENCY_TTL, ...windows) > now) {
+  const windowMs = Math.max(...(use.rule === "" ? uses : [use]).map(({ unlistedMs }) => unlistedMs));
+  if ((use.usedUntil ?? now) + Math.max(RETAINED_WINDOWS * windowMs, windowMs + CREDIT_REFUND_TTL) > now) {
     return true;
   }
 

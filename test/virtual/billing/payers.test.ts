@@ -169,3 +169,29 @@ describe("overage", () => {
     },
   );
 });
+
+it("a reset frees the quota that a lost lease has blocked", async () => {
+  const { site, limiter, peek } = await start({ limit: 10_000 });
+  const isolate = site.startIsolate("CDG");
+  await send(site, isolate, 30);
+  isolate.evict();
+  await site.advance(DAY);
+
+  await limiter.reset(...ANN);
+  expect(await peek()).toMatchObject({ used: 0, remaining: 10_000 });
+});
+
+it("a refund finds overage two months after an edit of the window", async () => {
+  const { site, limiter } = await start({ window: "day" });
+  await limiter.charge(...ANN, 130);
+  const chargedAt = site.now;
+  await site.redeploy({ rules: { api: { match: false, limit: 100, window: "week", usage: true } } });
+  await site.startIsolate().limiter.limit("api", "bob");
+
+  await site.advance(60 * DAY);
+  const later = site.startIsolate("ORD").limiter;
+  await later.limit("api", "bob");
+  await later.refund(...ANN, { cost: 30, chargedAt });
+  await site.advance(HOUR);
+  expect(await later.usage(...ANN)).toMatchObject({ refunded: 30, overage: -30 });
+});
