@@ -173,6 +173,9 @@ export class Platform implements ObjectHost {
       const text = typeof line === "string" ? line : JSON.stringify(line);
       const event = /"event":"([^"]+)/.exec(text)?.[1] ?? text;
       this.warnings[event] = (this.warnings[event] ?? 0) + 1;
+      if (event === "broken-invariant") {
+        this.onError(new Error(text));
+      }
     };
     class Entrypoint {
       constructor(ctx: object, env: object) {

@@ -87,6 +87,19 @@ describe("a row of schema 1", () => {
   });
 });
 
+it("a balance that has credits and owes some is logged once, and the owner goes on", async () => {
+  const period = { start: 0, end: 1e13, limit: 10, logged: 0, counted: 0, leased: 0, own: 0, returnable: 0 };
+  const credits = { lots: [{ amount: 5, until: 1e13 }], owed: 1, periods: [{ ...period, paid: [] }] };
+  const idempotency = [["credits", JSON.stringify(credits), 0, 0]];
+  const row = { key, policy, claimedBy: "", epoch: 1, penaltyUntil: 0, idempotency };
+  const owner = await createOwnerWith({ [ROW]: packr.pack([SCHEMA, row]) });
+
+  for (const source of ["a.1", "b.1"]) {
+    expect(await send(owner, { source, want: [1] })).toMatchObject({ credit: 1 });
+  }
+  expect(errors).toEqual([{ event: "broken-invariant", rule: policy.name, invariant: "balance" }]);
+});
+
 describe.each<[string, () => unknown]>([
   ["of a future schema", createFutureRow],
   ["of a future schema, without an expiry time", () => packr.pack([99, {}])],

@@ -24,7 +24,7 @@ const DATA_POINT = "denial";
 it("each log event and each warning of check has one heading on the page that the messages name", () => {
   const events = findCodes(
     "{shared,worker,coordinator,platform,plugins,presets,testing}/**/*.ts",
-    /\bevent:|#log(?:Once)?\(|type AccountEventName =/,
+    /\bevent:|#(?:log|logOnce|reportOnce)\(|type AccountEventName =/,
   );
   const warnings = listWarningCodes().map(([code]) => code);
   const codes = [...new Set([...events, ...warnings])].filter((code) => code !== DATA_POINT);

@@ -229,10 +229,15 @@ export class Deployment<W = DefaultWorker> {
     return this.platform.errors.splice(0);
   }
 
-  /** Stops the clock, and throws the first uncaught error. */
+  /** Stops the clock, and throws the first uncaught error, or the first fault that an owner has logged. */
   close(): void {
     this.#driver.stop();
-    const errors = this.takeErrors();
+    const errors = [
+      ...this.takeErrors(),
+      ...["broken-invariant", "unreadable-row"]
+        .flatMap((event) => this.logs(event))
+        .map((line) => new Error(JSON.stringify(line))),
+    ];
     if (errors.length > 0) {
       throw errors[0];
     }

@@ -1,0 +1,25 @@
+import { expect, it } from "vitest";
+import { findBrokenInvariant } from "../../../../shared/owner/billing/invariants.ts";
+import { at, MINUTE, TestOwner } from "../../support/test-owner.ts";
+
+function createCustomer(): TestOwner {
+  const owner = new TestOwner();
+  owner.command({ kind: "adjust", type: "add-credits", amount: 100 });
+  return owner;
+}
+
+it.each([
+  ["amounts", { overage: [{ amount: -1, start: at(0), end: at(MINUTE) }] }],
+  ["top-up", { topUp: { amount: 5, spent: 6, at: at(0) } }],
+  ["balance", { credits: { lots: [{ amount: 1, until: at(MINUTE) }], owed: 1 } }],
+])("the invariant %s is found broken", (name, damage) => {
+  const { account } = createCustomer();
+  expect(findBrokenInvariant(account)).toBeUndefined();
+  expect(findBrokenInvariant(Object.assign(account, damage))).toBe(name);
+});
+
+it("a broken invariant throws", () => {
+  const owner = createCustomer();
+  owner.account.credits &&= { ...owner.account.credits, owed: 1 };
+  expect(() => owner.command({ kind: "peek" })).toThrow("broken invariant: balance under login");
+});
