@@ -15,7 +15,7 @@ export async function minifyModule(path: string): Promise<void> {
     module: true,
     ecma: 2020,
     // Functions stay as they are. Inlining them makes the gzipped Worker larger, and creates closures on each call.
-    compress: { inline: false, reduce_funcs: false },
+    compress: { inline: false, reduce_funcs: false, passes: 2 },
     format: { preserve_annotations: true, ascii_only: true, comments: false },
     sourceMap: { content: await readFile(mapPath, "utf8"), url: basename(mapPath), includeSources: true },
   });
