@@ -32,7 +32,7 @@ const listRefundable = ({ overage = [] }: Account, now: EpochMs): Overage[] =>
   overage.filter(({ end }) => after(end, CREDIT_REFUND_TTL) > now);
 
 /** Returns the overage that the counter includes. */
-function findCounted({ overage }: Account, now: EpochMs): Overage | undefined {
+export function findCounted({ overage }: Account, now: EpochMs): Overage | undefined {
   const last = overage?.at(-1);
   return last && last.end > now && !last.isCleared ? last : undefined;
 }
@@ -41,7 +41,9 @@ export function addOverage(account: Account, amount: number, now: EpochMs): void
   const { policy } = account;
   const counted = findCounted(account, now);
   const end = getPeriodEnd(policy, now);
-  const start = counted?.start ?? epochMs(end - getAlignmentAt(policy, now).lengthMs);
+  // Without fixed windows, the time that a refund states can be a little before its charge.
+  const windows = ALGORITHMS[policy.algorithm].hasFixedWindows ? 1 : 2;
+  const start = counted?.start ?? epochMs(end - windows * getAlignmentAt(policy, now).lengthMs);
   const added = { start, end, amount: amount + (counted?.amount ?? 0) };
 
   const kept = listRefundable(account, now).filter((other) => other !== counted);
@@ -81,13 +83,14 @@ export function cancelOverage(
   return [cancelled, cleared];
 }
 
-const countFreeQuota = (account: Account, now: EpochMs): number =>
+/** Returns what the plan's quota can still pay. It is negative if overage or a downgrade has exceeded it. */
+export const countFreeQuota = (account: Account, now: EpochMs): number =>
   getOwnLimit({ ...account, topUp: undefined }) +
   (account.topUp?.spent ?? 0) -
   countClaimedQuota(account, now);
 
 /** The plan's free quota pays the overage of another plan's running period, if its window contains that period. */
-export function coverLeftOverage(account: Account, now: EpochMs): void {
+function coverLeftOverage(account: Account, now: EpochMs): void {
   const { policy, overage = [] } = account;
   for (const record of overage) {
     const isContained = record.isLeft && record.end > now && getPeriodEnd(policy, record.start) > now;

@@ -22,7 +22,8 @@ export function getExecutedExpiry({ executed }: Account): EpochMs {
 }
 
 export function recordExecuted(account: Account, record: ExecutedCommand, now: EpochMs): void {
-  account.executed = [...listExecuted(account, now), record].sort((a, b) => a[1] - b[1]).slice(-EXECUTED_MAX);
+  const others = listExecuted(account, now).filter(([id]) => id !== record[0]);
+  account.executed = [...others, record].sort((a, b) => a[1] - b[1]).slice(-EXECUTED_MAX);
 }
 
 /**

@@ -42,7 +42,8 @@ export function addFindings(
     return reply;
   }
   const name = getAccountName(command);
-  const copy = new Accounts();
+  // The real account reports a broken invariant.
+  const copy = new Accounts(() => {});
   copy.load(name, row);
   // A row does not say which leases are lost.
   for (const [source, record] of copy.get(name)?.leases.all ?? []) {

@@ -9,7 +9,6 @@ import type { EpochMs } from "../../time.ts";
 import type { Account } from "../account.ts";
 import { inspectAccount, peek } from "../account-status.ts";
 import type { AnnouncementTriggers } from "../announcements.ts";
-import { viewAccount } from "../quota/request-limit.ts";
 import { takeBackLeases } from "./charge.ts";
 
 import {
@@ -17,10 +16,10 @@ import {
   type CommandOutcome,
   commitChange,
   getBanEffect,
-  getStatedLimit,
   keepLimitAndAnchor,
   replyUnchanged,
   type StateBeforeChange,
+  viewNamedPlan,
 } from "./steps.ts";
 
 /** @param outcome see `ExecutedCommand` */
@@ -70,30 +69,21 @@ export const retryReset: RetryHandler = createChangeRetry(({ wasBanned, wasOverL
   wasBanned || wasOverLimit ? "other" : "releases",
 );
 
-/** @param getView returns the account under the limit that the reply describes */
-const createAdjustmentRetry =
-  (getView: (account: Account, command: Command, now: EpochMs) => Account): RetryHandler =>
-  (account, command, outcome, now) => {
-    beginChange(account, keepLimitAndAnchor(command), now);
-    const buildResult = (): CommandResult => ({
-      ...peek(getView(account, command, now), 1, now),
-      ...(outcome && { duplicate: true }),
-      ...(outcome === false && { found: false }),
-    });
-    return commitChange(account, command, { command: "other" }, buildResult, now);
-  };
-
-export const retryAdjustment: RetryHandler = createAdjustmentRetry((account) => account);
-
-export const retryRefund: RetryHandler = createAdjustmentRetry((account, command, now) =>
-  viewAccount(account, getStatedLimit(account, command), now),
-);
-
-export const retryCharge: RetryHandler = (account, command, isDuplicate, now) => {
+/** This also replies to a charge or an adjustment whose idempotency key is known. */
+export const retryAdjustment: RetryHandler = (account, command, outcome, now) => {
   beginChange(account, keepLimitAndAnchor(command), now);
-  const buildResult = () => ({ ...peek(account, 1, now), ...(isDuplicate && { duplicate: true }) });
-  return commitChange(account, command, { isRevocation: takeBackLeases(account, now) }, buildResult, now);
+  const buildResult = (): CommandResult => ({
+    ...peek(viewNamedPlan(account, command, now), 1, now),
+    ...(outcome && { duplicate: true }),
+    ...(outcome === false && { found: false }),
+  });
+  const triggers: AnnouncementTriggers =
+    command.action.kind === "charge" ? { isRevocation: takeBackLeases(account, now) } : { command: "other" };
+  return commitChange(account, command, triggers, buildResult, now);
 };
 
-export const retrySettle: RetryHandler = (account, _, isSettled, now) =>
-  replyUnchanged({ ...inspectAccount(account, now), turn: { state: isSettled ? "settled" : "none" } });
+export const retrySettle: RetryHandler = (account, command, isSettled, now) =>
+  replyUnchanged({
+    ...inspectAccount(viewNamedPlan(account, command, now), now),
+    turn: { state: isSettled ? "settled" : "none" },
+  });

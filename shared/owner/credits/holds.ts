@@ -5,6 +5,7 @@
 import type { Lots } from "../../protocol/credits.ts";
 import type { EpochMs } from "../../time.ts";
 import type { Account } from "../account.ts";
+import { LeaseTable } from "../leases/leases.ts";
 import type { QueueSlot } from "../queue/slot-queue.ts";
 import { type Balance, deposit, sumLots } from "./balance.ts";
 import type { CreditPeriod } from "./state.ts";
@@ -37,3 +38,16 @@ export const listHeldCredits = ({ leases }: Account): Lots =>
 /** Returns the balance as it would be if all reservations were cancelled at `now`. */
 export const addHeldCredits = (account: Account, balance: Balance, now: EpochMs): Balance =>
   deposit(balance, listHeldCredits(account), now);
+
+/** Returns a view of the account in which all reservations are cancelled. */
+export function omitReservations(account: Account, now: EpochMs): Account {
+  const { credits, leases } = account;
+  if (credits === undefined || leases.queue.all.length === 0) {
+    return account;
+  }
+  return {
+    ...account,
+    leases: Object.assign(new LeaseTable(), { all: leases.all }),
+    credits: { ...credits, ...addHeldCredits(account, credits, now) },
+  };
+}

@@ -39,6 +39,7 @@ export const creditsSchema = v.object({
   imported: v.optional(v.array(count)),
   spent: v.optional(count),
   warned: v.optional(v.number()),
+  skipped: v.optional(v.array(v.number())),
 });
 
 /** Never changed in place, because views of an account share it. */
@@ -53,4 +54,6 @@ export interface Credits extends Balance {
   readonly spent?: number | undefined;
   /** The highest level of `warn_at` that was announced for them, under a limit of 0. */
   readonly warned?: number | undefined;
+  /** The lower levels that were not due then. */
+  readonly skipped?: readonly number[] | undefined;
 }

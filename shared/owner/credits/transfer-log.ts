@@ -3,7 +3,7 @@
 import { FOREVER } from "../../forever.ts";
 import { CREDIT_REFUND_TTL } from "../../protocol/credits.ts";
 import { parseTransferId, type TransferLog } from "../../protocol/transfer.ts";
-import { after, type EpochMs, later, NEVER } from "../../time.ts";
+import { after, type EpochMs, earlier, later, NEVER } from "../../time.ts";
 import type { Account } from "../account.ts";
 import { getCreditsExpiry } from "./credits.ts";
 
@@ -42,6 +42,12 @@ export function updateTransferLog(account: Account, changes: Partial<TransferLog
     known: trimOrigins([...(transfers?.known ?? []), ...listOrigins(account)]),
     ...changes,
   };
+}
+
+/** Under `warn_remaining`, returns until when the client's next request notices that its credits have expired. */
+export function getExpiryNoticeEnd({ purchase, credits }: Account): EpochMs {
+  const last = purchase && credits?.lots.at(-1);
+  return last ? earlier(FOREVER, after(last.until, CREDIT_REFUND_TTL)) : NEVER;
 }
 
 /** Returns until when the account's credits or its log are needed, or NEVER if it has neither. */

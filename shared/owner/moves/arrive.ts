@@ -156,6 +156,7 @@ function mergeWarnings(
   const ended = (record: WarningRecord): WarningRecord =>
     isAlike || record.limit === 0 ? record : { ...record, until: now };
   account.warned = [...account.warned, ...arriving.warned.map(ended)];
+  account.warnedUnder = arriving.warnedUnder;
   account.purchase = arriving.purchase ?? account.purchase;
 }
 
@@ -270,7 +271,8 @@ function shiftUsage(account: Account, arriving: Account, sourceEnd: EpochMs, now
     at = getPeriodEnd(policy, at);
   }
 
-  const until = arriving.carried?.until ?? sourceEnd;
+  const { carried } = arriving;
+  const until = carried && carried.amount + carried.topUp > 0 ? carried.until : sourceEnd;
   const topUp = arriving.topUp?.amount ?? 0;
   account.carried = until === getPeriodEnd(policy, now) ? undefined : { amount, topUp, at: now, until };
 }

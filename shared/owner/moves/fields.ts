@@ -62,6 +62,7 @@ const FATES = {
   overage: "merged",
   credits: "merged",
   warned: "merged",
+  warnedUnder: "merged",
   purchase: "merged",
   transfers: "merged",
   idempotency: "merged",

@@ -91,8 +91,8 @@ export function mergeCreditPeriods(
   const periods = Array.from(byEnd.values(), (group) => group.reduce(joinPeriods)).sort(
     (a, b) => a.end - b.end,
   );
-  const { spent, warned } = arriving?.credits ?? credits;
-  account.credits = { ...credits, periods, spent, warned };
+  const { spent, warned, skipped } = arriving?.credits ?? credits;
+  account.credits = { ...credits, periods, spent, warned, skipped };
 
   // Only a counter that arrives with its own periods is exactly what those have paid for.
   if (!isTaken || arriving === undefined || ownCredits !== undefined) {
@@ -172,7 +172,14 @@ export function mergeTopUps(
     return;
   }
 
-  const unspent = Math.min(amount, getOwnLimit(arriving) - countClaimedQuota(arriving, now));
+  // Under a limit of 0, the quota has no top-up, and no reservation can have counted on one.
+  const { amount: total = 0, spent = 0 } = arriving.topUp ?? {};
+  const limit = getOwnLimit(arriving);
+  const unspent = Math.min(
+    amount,
+    total - spent,
+    limit > 0 ? limit - countClaimedQuota(arriving, now) : total,
+  );
   if (unspent > 0) {
     const credits = openCredits(account, stamp, now);
     const until = arriving.carried?.until ?? getTopUpExpiry(arriving);

@@ -80,13 +80,16 @@ export interface CountingAlgorithm {
 export const listExpiries = ({ calendar, windows }: RulePolicy, at: EpochMs): EpochMs[] =>
   calendar && windows ? windows.map((unit) => getCalendarWindow({ ...calendar, unit }, at).end) : [];
 
+/** Entries with the same result count alike under all of those plans. It is 0 if usage at `at` counts under none. */
+export const sumRemainingMs = (policy: RulePolicy, at: EpochMs, now: EpochMs): number =>
+  listExpiries(policy, at).reduce((sum, end) => sum + Math.max(0, end - now), 0);
+
 /** Keeps usage while it counts under any plan, and merges the entries that count alike under all plans. */
 function addToSharedLog(usage: Spending[], spending: Spending, policy: RulePolicy, now: EpochMs): void {
-  const sumRemainingMs = (at: EpochMs): number =>
-    listExpiries(policy, at).reduce((sum, end) => sum + Math.max(0, end - now), 0);
+  const getRank = (at: EpochMs): number => sumRemainingMs(policy, at, now);
   for (const entry of [...usage.splice(0), spending]) {
-    if (sumRemainingMs(entry.at) > 0) {
-      insertSpending(usage, entry, sumRemainingMs);
+    if (getRank(entry.at) > 0) {
+      insertSpending(usage, entry, getRank);
     }
   }
 }
@@ -326,8 +329,7 @@ export function refundUsageAt(
 ): void {
   const { refillsEvenly } = ALGORITHMS[quota.algorithm];
   const { getLeaseMs } = getAlgorithm(quota);
-  const counts = (at: EpochMs): boolean =>
-    refillsEvenly || listExpiries(quota, at).reduce(later, after(at, getLeaseMs(quota, at))) > now;
+  const counts = (at: EpochMs): boolean => refillsEvenly || after(at, getLeaseMs(quota, at)) > now;
   // A bucket's log has no entry for a charge that it has never seen, or has merged long ago.
   const getRefillMs = (): number => ((quota.burst ?? quota.limit) / quota.limit + 1) * quota.grid.lengthMs;
   const hasRefilled = refillsEvenly && now - chargedAt > getRefillMs() && !usage.some(({ isDebt }) => isDebt);

@@ -6,13 +6,13 @@ import { type EpochMs, later } from "../../time.ts";
 import type { Account } from "../account.ts";
 import { getEarlierShares } from "../credits/holds.ts";
 import { getAlgorithm, splitIntoInstallments } from "./algorithms.ts";
-import { getBaseQuota, getPeriodEnd } from "./period-quota.ts";
+import { getBaseQuota, getPeriodEnd, omitSuspension } from "./period-quota.ts";
 import { getQuota } from "./total-quota.ts";
 
 /** Splits usage into the part that the free quota pays, and the installments. Add each to the log before you read the next. */
 export function splitCost(account: Account, spending: Spending, now: EpochMs): Iterable<Spending> {
   // The quota of an earlier period pays only for its own reservations.
-  const quota = getQuota(account);
+  const quota = getQuota(omitSuspension(account));
   const shares = quota.credits === undefined ? 0 : getEarlierShares(account);
   const usable =
     shares === 0
@@ -50,7 +50,7 @@ export function rescheduleDebt(
   let rest = sumCosts(installments);
 
   // A limit of 0 pays nothing, so the debt waits for the next limit or purchase.
-  if (getBaseQuota(account).none) {
+  if (getBaseQuota(omitSuspension(account)).none) {
     usage.push(...(end === previousEnd ? installments : [{ at: end, cost: rest }]));
     return;
   }

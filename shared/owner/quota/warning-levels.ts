@@ -4,9 +4,10 @@ import type { RulePolicy } from "../../protocol/policy.ts";
 import { getCapacity } from "../../rules/bounds/capacity.ts";
 import type { EpochMs } from "../../time.ts";
 import type { Account } from "../account.ts";
+import { omitReservations } from "../credits/holds.ts";
 import { getAlgorithm } from "./algorithms.ts";
-import { getBaseQuota } from "./period-quota.ts";
-import { getRequestLimit, getShownQuota, isSuspended, omitCharges } from "./quota.ts";
+import { getBaseQuota, omitSuspension } from "./period-quota.ts";
+import { getRequestLimit, getShownQuota, omitCharges } from "./quota.ts";
 
 /** A level of `warn_remaining` has this added, which puts it above every level of `warn_at`. */
 export const REMAINING_OFFSET = 2;
@@ -21,14 +22,11 @@ export interface Usage {
 export const getRemaining = ({ used, limit }: Usage): number => Math.max(0, limit - used);
 
 /** The limit in force, without purchases. */
-export const getPlanLimit = (account: Account): number => getCapacity(getBaseQuota(account));
+export const getPlanLimit = (account: Account): number => getCapacity(getBaseQuota(omitSuspension(account)));
 
-/** A suspended client has not used its quota, and an account that has left has its credits elsewhere. */
-export const isPaused = (account: Account): boolean =>
-  isSuspended(account) || account.away?.isNeeded === true;
-
-export const isWatched = (account: Account): boolean =>
-  (account.policy.warnAt ?? account.policy.warnRemaining) !== undefined && !isPaused(account);
+/** An account that has left has its credits elsewhere. */
+export const isWatched = ({ policy, away }: Account): boolean =>
+  (policy.warnAt ?? policy.warnRemaining) !== undefined && away?.isNeeded !== true;
 
 export const listFractions = ({ warnAt, warnAgainAt = [] }: RulePolicy): readonly number[] =>
   warnAt === undefined ? [] : [warnAt, ...warnAgainAt];
@@ -48,7 +46,7 @@ export function listLevels(account: Account): number[] {
 /** Leases, reservations, and charges that another rule may still undo count as left. */
 export function measureUsage(account: Account, now: EpochMs): Usage {
   const { leases } = account;
-  const quota = getShownQuota(account, now);
+  const quota = getShownQuota(omitReservations(omitSuspension(account), now), now);
   const usage = omitCharges(account, leases.getOpenCharges(now));
   return {
     used: getAlgorithm(quota).count(usage, leases.getAssumedUsage(now), quota, now),

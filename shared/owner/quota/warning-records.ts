@@ -16,15 +16,15 @@ import {
   getPlanLimit,
   getRemaining,
   isAt,
-  isPaused,
   isRemainingLevel,
   isWatched,
   listLevels,
   measureUsage,
 } from "./warning-levels.ts";
 
-export const getPlanUnit = ({ policy }: Account): CalendarUnit | undefined =>
-  policy.windows && policy.calendar?.unit;
+export const getPlanUnit = ({ policy }: Account): CalendarUnit | undefined => policy.calendar?.unit;
+
+const describePlan = (account: Account): string => `${getPlanLimit(account)} ${getPlanUnit(account)}`;
 
 /** Returns the levels that can be sent under the client's plan. */
 export function listArmed(account: Account): number[] {
@@ -47,6 +47,7 @@ export function recordLevels(account: Account, levels: readonly number[], now: E
     const isReplaced = (record: WarningRecord): boolean =>
       record.level === level && record.unit === added.unit && record.until <= added.until;
     account.warned = [...account.warned.filter((record) => !isReplaced(record)), added];
+    account.warnedUnder = describePlan(account);
   }
 }
 
@@ -65,9 +66,15 @@ function recordReached(account: Account, isIncluded: (level: number) => boolean,
   );
 }
 
-/** A client that is already at a level when a plan begins inherits any record of it. */
-export function inheritWarnings(account: Account, now: EpochMs, records = account.warned): void {
-  if (records.length > 0) {
+/**
+ * A client that is already at a level when a plan begins inherits any record of it.
+ * @param ended records that it inherits under the same plan too
+ */
+export function inheritWarnings(account: Account, now: EpochMs, ended: readonly WarningRecord[] = []): void {
+  if (account.warned.length + ended.length > 0) {
+    const isNewPlan = account.warnedUnder !== describePlan(account);
+    const records = [...ended, ...account.warned.filter(({ until }) => isNewPlan && until > now)];
+    account.warnedUnder = describePlan(account);
     recordReached(account, (level) => records.some((record) => record.level === level), now);
   }
 }
@@ -78,7 +85,7 @@ export function inheritWarnings(account: Account, now: EpochMs, records = accoun
  */
 export function renewWarnings(account: Account, now: EpochMs): void {
   const { warned, purchase } = account;
-  if ((warned.length === 0 && purchase === undefined) || isPaused(account)) {
+  if ((warned.length === 0 && purchase === undefined) || !isWatched(account)) {
     return;
   }
 
@@ -89,11 +96,8 @@ export function renewWarnings(account: Account, now: EpochMs): void {
   }
 
   account.warned = warned.filter(({ until }) => until > now);
-  inheritWarnings(
-    account,
-    now,
-    warned.filter(({ level, until }) => until > now || isRemainingLevel(level)),
-  );
+  const ended = warned.filter(({ level, until }) => until <= now && isRemainingLevel(level));
+  inheritWarnings(account, now, ended);
 }
 
 /**

@@ -23,6 +23,7 @@ export const warningFields = {
       }),
     ),
   ),
+  warnedUnder: v.exactOptional(v.string()),
   purchase: v.exactOptional(v.object({ amount: count, remaining: v.optional(count) })),
   /**
    * Version 0.12.0 has sent, or would not send, the levels of `warn_remaining` from `top` up and those in `sent`. That holds up

@@ -97,13 +97,15 @@ it.each([
 it("a repeat with another plan or cost, or after the hold, changes nothing", async () => {
   const { receipt } = await reserve({ plan: "pro" });
   await advance(2 * HOUR);
-  expect(await reserve({ cost: 5_000 })).toMatchObject({ success: true, receipt, limit: 1_000, used: 60 });
+  expect(await reserve({ cost: 5_000 })).toMatchObject({ success: true, receipt, limit: 100, used: 60 });
+  expect(await code("unban", "minutes", "ann")).toMatchObject({ limit: 1_000, used: 60 });
 });
 
 it("a repeat does not bring back an outdated limit from code", async () => {
   await reserve({ limit: 500 });
   await code("limit", "minutes", "ann", { limit: 200 });
-  expect(await reserve({ limit: 500 })).toMatchObject({ duplicate: true, limit: 200 });
+  expect(await reserve({ limit: 500 })).toMatchObject({ duplicate: true, limit: 500 });
+  expect(await code("unban", "minutes", "ann")).toMatchObject({ limit: 200 });
 });
 
 it("parallel calls with one key reserve once, also if they wait", async () => {

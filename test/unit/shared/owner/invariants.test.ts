@@ -8,14 +8,22 @@ function createCustomer(): TestOwner {
   return owner;
 }
 
+const overage = (amount: number) => [{ amount, start: at(0), end: at(MINUTE) }];
+
 it.each([
-  ["amounts", { overage: [{ amount: -1, start: at(0), end: at(MINUTE) }] }],
+  ["amounts", { overage: overage(-1) }],
   ["top-up", { topUp: { amount: 5, spent: 6, at: at(0) } }],
-  ["balance", { credits: { lots: [{ amount: 1, until: at(MINUTE) }], owed: 1 } }],
+  [
+    "balance",
+    { credits: { lots: [{ amount: 1, until: at(MINUTE) }], owed: 1, periods: [{ own: 0, counted: 0 }] } },
+  ],
+  ["counter", { topUp: { amount: 5, spent: 5, at: at(0) } }],
+  ["debt", { usage: [{ at: at(2 * MINUTE), cost: 1 }] }],
+  ["overage", { usage: [{ at: at(0), cost: 1 }], overage: overage(1) }],
 ])("the invariant %s is found broken", (name, damage) => {
   const { account } = createCustomer();
-  expect(findBrokenInvariant(account)).toBeUndefined();
-  expect(findBrokenInvariant(Object.assign(account, damage))).toBe(name);
+  expect(findBrokenInvariant(account, at(0))).toBeUndefined();
+  expect(findBrokenInvariant(Object.assign(account, damage), at(0))).toBe(name);
 });
 
 it("a broken invariant throws", () => {
