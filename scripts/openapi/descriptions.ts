@@ -166,7 +166,7 @@ const ADJUSTMENTS: Descriptions = {
   charge: {
     summary: "Charge for work that is done",
     description:
-      "Adds `cost` to the client's counter and to its usage report, even if the client is over its limit or banned. The period's quota pays first, and then the client's credits. The rest is no debt of the next period.",
+      "Adds `cost` to the client's counter and to its usage report, even if the client is over its limit or banned. The period's quota pays first, and then the client's top-ups and credits. The rest is no debt of the next period.",
     body: {
       ...json("ChargeRequest", { ...CUSTOMER, cost: 250, idempotencyKey: "job-52" }),
       fields: {

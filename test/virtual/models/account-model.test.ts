@@ -5,14 +5,17 @@
 import { it } from "vitest";
 import { type Random, seededRandom } from "../../../simulation/tools/random.ts";
 import { cases } from "../../length.ts";
+import { isSliding, type Rule } from "./account/account.ts";
 import { judgeAllowance } from "./account/allowance.ts";
+import { ERRORS } from "./account/calls.ts";
 import { type Comparison, check } from "./account/check.ts";
-import { createAccount, Model, Unspecified } from "./account/model.ts";
-import { isCalendar } from "./account/periods.ts";
+import { Model } from "./account/model.ts";
+import { getWindow, isCalendar, LENGTHS_MS } from "./account/periods.ts";
 import {
   ANCHOR,
   CALENDAR_SHAPES,
   drawProgram,
+  MINUTE,
   PLAN_SHAPES,
   type Program,
   type ProgramOptions,
@@ -31,55 +34,68 @@ const DURATION_SHAPES: readonly Shape[] = [
 ];
 
 /** Each of these seeds reaches a state that few others do. */
-const RARE_SEEDS = {
-  unchanged: [12605, 13724, 14036, 14081],
-  changed: [10505, 11276, 11864, 11885, 12282, 12572, 12876, 13744, 14081],
-  plans: [
-    11023, 11070, 11249, 11351, 11455, 11489, 11622, 11909, 12702, 13009, 13207, 13212, 13271, 13972, 30022,
+const RARE_SEEDS: Record<"unchanged" | "changed" | "plans" | "sums", number[]> = {
+  unchanged: [70081, 70117, 70167, 70256, 70269, 70509, 70533, 70827, 71347, 276, 440, 462, 3002, 4011, 4042],
+  changed: [
+    70458, 70475, 70790, 264, 328, 344, 371, 472, 526, 578, 592, 718, 750, 1235, 4020, 4044, 4051, 10212,
+    20486, 40419, 40444, 62100, 62426,
   ],
-  sums: [11176],
+  plans: [70008, 70025, 70039, 70046, 70451, 71249, 259, 301, 318, 4002, 40949],
+  sums: [],
 };
 
-/** Leaves out the steps whose results are unspecified, and runs the others. */
-async function compareWithModel(drawn: Program): Promise<Comparison> {
-  const [anchor] = drawn.steps.flatMap((step) => ("anchor" in step ? [step.anchor] : []));
-  const windowEnds = new Map<string, number>();
-  const getName = ({ shape, secret }: Version): string => JSON.stringify([shape, secret]);
-  for (const version of [drawn.version, ...drawn.steps.filter((step) => step.kind === "deploy")]) {
-    if (version.shape.align === "key") {
-      windowEnds.set(getName(version), await findWindowEnd(version, drawn.seed));
-    }
-  }
-  const getOrigin = (version: Version) => windowEnds.get(getName(version)) ?? anchor;
+const getName = ({ shape, secret }: Version): string => JSON.stringify([shape, secret]);
 
-  let account = createAccount(drawn.version, drawn.start);
+/** Writes an observation as the model does. */
+const normalize = (seen: Observation): Observation => ({
+  ...seen,
+  credits: seen.credits ?? 0,
+  isFallback: seen.isFallback || undefined,
+  error: Object.entries(ERRORS).find(([, text]) => text.test(String(seen.error)))?.[0] ?? seen.error,
+});
+
+async function compareWithModel(
+  drawn: Program,
+  windowEnds: ReadonlyMap<string, number>,
+): Promise<Comparison> {
+  const model = new Model(drawn, (version) => ({
+    ...version.shape,
+    origin: windowEnds.get(getName(version)) ?? drawn.anchor,
+  }));
   const steps: Step[] = [];
   const expected: Observation[] = [];
-  for (const step of drawn.steps) {
-    const next = structuredClone(account);
-    try {
-      const fields = Object.entries(new Model(next, getOrigin).apply(step));
-      const wanted = fields.filter(([name]) => drawn.warnsRemaining || !name.startsWith("left"));
-      expected.push({ isFallback: undefined, ...Object.fromEntries(wanted) });
-    } catch (error) {
-      if (error instanceof Unspecified) {
-        continue;
-      }
-      throw error;
-    }
-    steps.push(step);
-    account = next;
+
+  const observations = await runProgram(drawn, {
+    complete: (step) => model.complete(step),
+    follow(step, until, seen) {
+      steps.push(step);
+      expected.push(model.follow(step, until, normalize(seen)));
+    },
+  });
+  const actual = observations.map(normalize);
+  expected.push(model.getInvoice(actual.at(-1) as Observation));
+  return { program: { ...drawn, steps }, actual, expected };
+}
+
+/** Draws a program, runs all of its steps, and compares their results with the model's. */
+async function checkWithModel(random: Random, options: ProgramOptions): Promise<void> {
+  const versions = [options.version, ...options.deployments.flat()];
+  const windowEnds = new Map<string, number>();
+  const ends: Pick<Rule, "window" | "origin">[] = [];
+  for (const version of versions.filter(({ shape }) => shape.align === "key")) {
+    const origin = await findWindowEnd(version, options.seed);
+    windowEnds.set(getName(version), origin);
+    ends.push({ window: version.shape.window, origin });
   }
 
-  const program = { ...drawn, steps };
-  const actual = (await runProgram(program)).map((seen) => ({
-    ...seen,
-    credits: seen.credits ?? 0,
-    isFallback: seen.isFallback || undefined,
-  }));
-  const { allowed, refunded, prepaid } = account.invoice;
-  const invoice = { ...account.invoice, billable: allowed - refunded - prepaid };
-  return { program, actual, expected: [...expected, invoice] };
+  // Other windows end on a full minute. Under a sliding window, usage ends a number of weeks after its step.
+  const slides = versions.some(({ shape }) => isSliding(shape));
+  const isTooClose = (at: number, earlier: readonly Step[]): boolean =>
+    ends.some((rule) => getWindow(rule, rule.origin, at - MINUTE).end < at + MINUTE) ||
+    (slides && earlier.some((step) => (at - step.at) % LENGTHS_MS["7d"] === 0));
+
+  const drawn = drawProgram(random, { ...options, isTooClose });
+  return check(drawn, (program) => compareWithModel(program, windowEnds));
 }
 
 function drawChange(random: Random, { shape, secret }: Version, shapes: readonly Shape[]): Version {
@@ -113,7 +129,7 @@ function checkSeed(seed: number, hasChanges: boolean): Promise<void> {
   const undone = { shape: version.shape, secret: first.secret };
   const changes = pick(random, [[[first]], [[first, second]], [[first], [second]], [[first], [undone]]]);
   const deployments = hasChanges ? changes : [[version]];
-  return check(drawProgram(random, { seed, version, hasAnchor, deployments }), compareWithModel);
+  return checkWithModel(random, { seed, version, hasAnchor, deployments });
 }
 
 it.each(listSeeds(cases(30), RARE_SEEDS.unchanged))(
@@ -143,7 +159,7 @@ it.each(listSeeds(cases(30), RARE_SEEDS.plans))(
   (seed) => {
     const random = seededRandom(seed);
     const options = { seed, hasAnchor: random() < 0.25, ...drawPlanRule(random, true) };
-    return check(drawProgram(random, options), compareWithModel);
+    return checkWithModel(random, options);
   },
 );
 

@@ -5,7 +5,7 @@
 import { describe, it } from "vitest";
 import { seededRandom } from "../../../simulation/tools/random.ts";
 import { cases } from "../../length.ts";
-import { type Comparison, check, describeDifference } from "./account/check.ts";
+import { type Comparison, check, findDifference } from "./account/check.ts";
 import {
   CALENDAR_SHAPES,
   drawProgram,
@@ -20,9 +20,7 @@ import { listSeeds, pick } from "./plain-object/draw.ts";
 const SHAPES = [...CALENDAR_SHAPES, ...CALENDAR_SHAPES, { window: "forever" } as const, ...PLAN_SHAPES];
 
 /** Each of these seeds reaches a state that few others do. */
-const RARE_SEEDS = [
-  10350, 10428, 10444, 10528, 11010, 11270, 11424, 11696, 11869, 12082, 12433, 12670, 14508,
-];
+const RARE_SEEDS: number[] = [];
 
 /** An isolate that rejects a request from memory does not know the usage. */
 const isRejectedFromMemory = (step: Step | undefined, { success, used }: Observation): boolean =>
@@ -80,9 +78,8 @@ async function compareWithControl(program: Program): Promise<Comparison> {
       isRejectedFromMemory(step, control[index] as Observation),
   );
   const isEqualSoFar =
-    actual[unequal]?.success === control[unequal]?.success &&
-    describeDifference({ ...comparison, expected: expected.slice(0, unequal) }) === undefined;
-  return unequal >= 0 && isEqualSoFar && describeDifference(comparison) !== undefined
+    actual[unequal]?.success === control[unequal]?.success && findDifference(comparison) >= unequal;
+  return unequal >= 0 && isEqualSoFar
     ? compareWithControl({ ...program, steps: program.steps.toSpliced(unequal, 1) })
     : comparison;
 }

@@ -11,30 +11,42 @@ export interface Comparison {
   readonly expected: readonly Observation[];
 }
 
-/** Shrinking takes about a hundred runs, so only the first failures of a test file get it. */
+/** Shrinking takes about thirty runs, so only the first failures of a test file get it. */
 let shrinksLeft = Number(process.env.SHRINK ?? 2);
 
-export function describeDifference({ program, actual, expected }: Comparison): string | undefined {
-  for (const [index, wanted] of expected.entries()) {
-    const seen = actual[index] as Observation;
-    const differences = Object.keys({ error: undefined, ...wanted })
-      .filter((field) => !isDeepStrictEqual(seen[field], wanted[field]))
-      .map(
-        (field) => `${field}: expected ${JSON.stringify(wanted[field])}, got ${JSON.stringify(seen[field])}`,
-      );
-    if (differences.length === 0) {
-      continue;
-    }
+const listDifferences = (wanted: Observation, seen: Observation = {}): string[] =>
+  Object.keys({ error: undefined, ...wanted })
+    .filter((field) => !isDeepStrictEqual(seen[field], wanted[field]))
+    .map(
+      (field) => `${field}: expected ${JSON.stringify(wanted[field])}, got ${JSON.stringify(seen[field])}`,
+    );
 
-    const lines = program.steps.map(formatStep).concat("usage of the whole program");
-    return [
-      `SEED=${program.seed}: ${differences.join("; ")}`,
-      `under ${JSON.stringify(program.version)}${program.warnsRemaining ? " with warn_remaining" : ""}`,
-      ...lines.slice(0, index + 1),
-      `which returned ${JSON.stringify(seen)}`,
-    ].join("\n  ");
-  }
-  return undefined;
+/** Returns the index of the first step whose result differs, or -1. */
+export const findDifference = ({ actual, expected }: Comparison): number =>
+  expected.findIndex((wanted, index) => listDifferences(wanted, actual[index]).length > 0);
+
+/** Returns the figures and the warnings of a result. */
+const summarize = (seen: Observation = {}): string =>
+  Object.entries(seen)
+    .filter(
+      ([field, value]) =>
+        /^(success|served|used|remaining|credits|warnings|left)/.test(field) && `${value}` !== "",
+    )
+    .map(([field, value]) => `${field} ${value}`)
+    .join(", ");
+
+function describeDifference(comparison: Comparison): string {
+  const { program, actual, expected } = comparison;
+  const index = findDifference(comparison);
+  const lines = program.steps
+    .map((step, position) => `${formatStep(step)} → ${summarize(actual[position])}`)
+    .concat("usage of the whole program");
+  return [
+    `SEED=${program.seed}: ${listDifferences(expected[index] as Observation, actual[index]).join("; ")}`,
+    `under ${JSON.stringify(program.version)}${program.warnsRemaining ? " with warn_remaining" : ""}`,
+    ...lines.slice(0, index + 1),
+    `which returned ${JSON.stringify(actual[index])}`,
+  ].join("\n  ");
 }
 
 /** Throws if the comparison finds a difference. */
@@ -43,17 +55,22 @@ export async function check(
   compare: (program: Program) => Promise<Comparison>,
 ): Promise<void> {
   let comparison = await compare(drawn);
-  if (describeDifference(comparison) === undefined) {
+  if (findDifference(comparison) < 0) {
     return;
   }
 
+  async function tryWithout(start: number, end: number): Promise<void> {
+    const { program } = comparison;
+    const steps = program.steps.filter((_, index) => index < start || index >= end);
+    const shorter = steps.length < program.steps.length ? await compare({ ...program, steps }) : comparison;
+    comparison = findDifference(shorter) < 0 ? comparison : shorter;
+  }
+
   shrinksLeft -= 1;
-  for (const size of shrinksLeft < 0 ? [] : [8, 3, 1, 1]) {
-    for (let end = comparison.program.steps.length; end > 0; end -= size) {
-      const { program } = comparison;
-      const steps = program.steps.filter((_, index) => index < end - size || index >= end);
-      const shorter = await compare({ ...program, steps });
-      comparison = describeDifference(shorter) === undefined ? comparison : shorter;
+  for (const size of shrinksLeft < 0 ? [] : [5, 2, 1]) {
+    await tryWithout(findDifference(comparison) + 1, Infinity);
+    for (let end = findDifference(comparison); end > 0; end -= size) {
+      await tryWithout(end - size, end);
     }
   }
   throw new Error(describeDifference(comparison));

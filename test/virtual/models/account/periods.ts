@@ -7,7 +7,7 @@ export const LENGTHS_MS = {
   month: 30 * DAY,
   "7d": 7 * DAY,
   "30d": 30 * DAY,
-  forever: 366 * DAY,
+  forever: 365 * DAY,
 };
 
 export interface Span {

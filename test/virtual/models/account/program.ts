@@ -67,7 +67,7 @@ export type Action =
   /** Requests of cost 1 in quick succession, for which the isolate takes leases. */
   | ({ readonly kind: "burst"; readonly cost: number } & Terms)
   | { readonly kind: "settle"; readonly id: number; readonly cost: number }
-  | ({ readonly kind: "charge" | "topUp"; readonly amount: number } & Keyed)
+  | ({ readonly kind: "charge" | "topUp" | "setCount"; readonly amount: number } & Keyed)
   | ({ readonly kind: "buy"; readonly amount: number; readonly expiresAt?: number } & Keyed)
   | ({ readonly kind: "refund"; readonly cost: number; readonly chargedAt?: number } & Keyed)
   | { readonly kind: "block"; readonly seconds: number | "forever" }
@@ -89,6 +89,7 @@ export interface Program {
   readonly seed: number;
   readonly start: number;
   readonly version: Version;
+  readonly anchor: number | undefined;
   readonly warnsRemaining: boolean;
   readonly steps: readonly Step[];
 }
@@ -137,6 +138,7 @@ const WEIGHTS = {
   removeOverride: 1,
   forget: 0.3,
   changePlan: 2,
+  setCount: 1,
 };
 
 export type Weights = Partial<typeof WEIGHTS>;
@@ -235,6 +237,8 @@ class Customer {
         return { kind, amount: cost, ...keyed };
       case "topUp":
         return { kind, amount: pick(random, [20, 50, 200]), ...keyed };
+      case "setCount":
+        return { kind, amount: pick(random, [0, 0, 30, 90, 130, 450]), ...keyed };
       case "buy": {
         const amount = pick(random, [40, 100, 100, 300, 300, -50]);
         const expiresAt = at + pick(random, [1, 10, 50]) * DAY + 30 * SECOND;
@@ -282,6 +286,8 @@ export interface ProgramOptions {
   readonly deployments: readonly (readonly Version[])[];
   /** The kinds of steps, if not all. */
   readonly weights?: Weights;
+  /** Returns true if a step must not start at this time, because something ends within seconds of it. */
+  readonly isTooClose?: (at: number, earlier: readonly Step[]) => boolean;
 }
 
 export function drawProgram(random: Random, options: ProgramOptions): Program {
@@ -294,6 +300,9 @@ export function drawProgram(random: Random, options: ProgramOptions): Program {
   const add = (draw: () => Action): void => {
     const pause = drawPause(random);
     at += at + pause < start + SPAN_MAX ? pause : MINUTE;
+    while (options.isTooClose?.(at, customer.steps)) {
+      at += MINUTE;
+    }
     customer.steps.push({
       ...draw(),
       at,
@@ -307,7 +316,8 @@ export function drawProgram(random: Random, options: ProgramOptions): Program {
     }
     add(() => customer.draw(at));
   }
-  return { seed, start, version, warnsRemaining: random() < 0.6, steps: customer.steps };
+  const anchor = options.hasAnchor ? ANCHOR : undefined;
+  return { seed, start, version, anchor, warnsRemaining: random() < 0.6, steps: customer.steps };
 }
 
 const TIME_FIELDS = new Set(["anchor", "chargedAt", "expiresAt"]);

@@ -114,7 +114,8 @@ function call(limiter: Limiter, step: Step, receipts: Map<number, string>): Prom
       return receipt === undefined ? Promise.resolve(false) : limiter.settle(receipt, action.cost);
     }
     case "charge":
-    case "topUp": {
+    case "topUp":
+    case "setCount": {
       const { kind, amount, ...options } = action;
       return limiter[kind]("api", KEY, amount, options);
     }
@@ -186,8 +187,17 @@ function observeWarnings(sent: readonly QuotaWarning[], isBurst: boolean): Obser
   };
 }
 
+/** Accompanies a run, step by step. */
+export interface Guide {
+  /** Returns the step as it is to run. */
+  complete(step: Step): Step;
+  /** @param until the time up to which the observation has the warnings */
+  follow(step: Step, until: number, seen: Observation): void;
+}
+
 /** Returns an observation for each step, and then the usage of the whole program. */
-export function runProgram({ seed, start, version, warnsRemaining, steps }: Program): Promise<Observation[]> {
+export function runProgram(program: Program, guide?: Guide): Promise<Observation[]> {
+  const { seed, start, version, warnsRemaining, steps } = program;
   const warnings: QuotaWarning[] = [];
   const send = async (warning: QuotaWarning): Promise<void> => void warnings.push(warning);
   const { rules, env } = configure(version, warnsRemaining);
@@ -217,10 +227,15 @@ export function runProgram({ seed, start, version, warnsRemaining, steps }: Prog
     }
 
     await site.advanceTo(steps[0]?.at ?? start);
-    for (const [index, step] of steps.entries()) {
+    for (const [index, drawn] of steps.entries()) {
+      const step = guide?.complete(drawn) ?? drawn;
+      const until = steps[index + 1]?.at ?? step.at + 3 * MINUTE;
       const observation = await runWithFault(site, step, () => observe(step));
-      await site.advanceTo(steps[index + 1]?.at ?? step.at + 3 * MINUTE);
-      observations.push({ ...observation, ...observeWarnings(warnings.splice(0), step.kind === "burst") });
+      await site.advanceTo(until);
+
+      const seen = { ...observation, ...observeWarnings(warnings.splice(0), step.kind === "burst") };
+      observations.push(seen);
+      guide?.follow(step, until, seen);
     }
 
     const to = Math.ceil((site.now + 1) / DAY) * DAY;
