@@ -1,2 +1,2 @@
 /** The release, as in `package.json`. */
-export const VERSION = "0.12.0";
+export const VERSION = "0.13.0";

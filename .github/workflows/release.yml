@@ -1,4 +1,4 @@
-# Stages the package on npm when a tag such as v0.12.0 is pushed. A maintainer then approves it.
+# Stages the package on npm when a tag such as v0.13.0 is pushed. A maintainer then approves it.
 # CONTRIBUTING.md describes the steps of a release.
 name: Release
 

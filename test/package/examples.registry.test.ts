@@ -12,7 +12,7 @@ const PACKAGE_NAME = "onecount";
 /** A mock registry. It serves any package, in the version that the example needs, and records the requested names. */
 let registry: Server;
 const requestedNames = new Set<string>();
-const versions: Record<string, string> = { [PACKAGE_NAME]: "0.12.0" };
+const versions: Record<string, string> = { [PACKAGE_NAME]: "0.13.0" };
 beforeAll(async () => {
   registry = createServer(({ url = "" }, response) => {
     const name = decodeURIComponent(url.slice(1));
@@ -47,7 +47,7 @@ it("an example installs onecount only from the local tarball, and never from the
   const without = await install();
   expect([without.code === 0, without.stderr]).toEqual([
     false,
-    expect.stringContaining("onecount-0.12.0.tgz"),
+    expect.stringContaining("onecount-0.13.0.tgz"),
   ]);
   const tarball = inject("tarball");
   copyFileSync(tarball, join(folder, "..", basename(tarball)));
