@@ -64,7 +64,7 @@ export interface UsageResult {
    * returned.
    */
   readonly prepaid?: number;
-  /** The units of `charge` that neither the plan nor a purchase has covered, less those that were refunded. They are part of `billable`. */
+  /** The units of `charge` that neither the plan nor a purchase has covered, less those that were refunded, or that the plan has paid for later. They are part of `billable`. */
   readonly overage?: number;
   /**
    * The units that remain to be billed: `allowed − refunded − prepaid`. A refund for an earlier period can make it

@@ -1,6 +1,6 @@
 /** What must hold after every step of an account that has a purchase, a debt or overage. */
 import { ALGORITHMS } from "../../algorithms/table.ts";
-import type { EpochMs } from "../../time.ts";
+import { CLOCK_SKEW_MAX, type EpochMs } from "../../time.ts";
 import type { Account } from "../account.ts";
 import { getDebt } from "../credits/credits.ts";
 import { getOwnLimit } from "../quota/period-quota.ts";
@@ -14,7 +14,9 @@ export function findBrokenInvariant(account: Account, now: EpochMs): string | un
   const { credits, topUp, overage = [], policy } = account;
   // An account that has moved away has kept its counter, but not its reservations.
   const hasPeriods = ALGORITHMS[policy.algorithm].hasFixedWindows && account.away === undefined;
-  const hasDebt = hasPeriods && getDebt(account, now) > 0;
+  // If the clock has gone back, the usage of a period that has just begun would pass for a debt.
+  const hasLaterUsage = (account.usage.at(-1)?.at ?? now) > now + CLOCK_SKEW_MAX;
+  const hasDebt = hasPeriods && hasLaterUsage && getDebt(account, now) > 0;
   if ((credits ?? topUp ?? overage[0]) === undefined && !hasDebt) {
     return undefined;
   }
@@ -22,15 +24,13 @@ export function findBrokenInvariant(account: Account, now: EpochMs): string | un
   const { lots = [], owed = 0, periods = [] } = credits ?? {};
   const { amount = 0, spent = 0 } = topUp ?? {};
   const counted = (hasPeriods && findCounted(account, now)?.amount) || 0;
+  const includesPayers = !hasPeriods || spent + counted <= countOwnUsage(account, now);
   const canPay = lots.length > 0 || countClaimedQuota(account, now) < getOwnLimit(account);
   const invariants: [name: string, holds: boolean][] = [
     ["amounts", owed >= 0 && spent >= 0 && [...lots, ...overage].every(isNotNegative)],
     ["top-up", spent <= amount],
     ["balance", owed === 0 || lots.length === 0],
-    [
-      "counter",
-      periods.every((one) => one.own <= one.counted) && spent + counted <= countOwnUsage(account, now),
-    ],
+    ["counter", periods.every((one) => one.own <= one.counted) && includesPayers],
     ["debt", !hasDebt || !canPay],
     ["overage", counted === 0 || countFreeQuota(account, now) <= 0],
   ];

@@ -151,7 +151,9 @@ function mergeWarnings(
 ): void {
   // Purchases at the other address may have outdated this account's records.
   account.warned = account.warned.filter(({ limit }) => !wasAway || (limit > 0 && !isTaken));
-  rearmWarnings(account, now);
+  if ((arriving.credits ?? arriving.topUp) !== undefined) {
+    rearmWarnings(account, now);
+  }
 
   const ended = (record: WarningRecord): WarningRecord =>
     isAlike || record.limit === 0 ? record : { ...record, until: now };
@@ -245,7 +247,10 @@ function takeWindow(policy: RulePolicy, arriving: RulePolicy, now: EpochMs): Rul
     return policy;
   }
 
-  const calendar = { ...arriving.calendar, unit: policy.calendar.unit, timeZone: policy.calendar.timeZone };
+  // An anchor is a local time. In another zone, the next call has to correct it, whatever came before.
+  const { unit, timeZone } = policy.calendar;
+  const { anchor, timeZone: earlierZone } = arriving.calendar;
+  const calendar = { ...(timeZone === earlierZone ? arriving.calendar : { anchor }), unit, timeZone };
   return { ...policy, calendar, grid: getCalendarAlignment(calendar, now) };
 }
 

@@ -21,7 +21,10 @@ export function splitCost(account: Account, spending: Spending, now: EpochMs): I
 
   // Open reservations will be charged to this period too. Otherwise its end would forgive that much of the debt.
   const isCurrent = ALGORITHMS[quota.algorithm].hasFixedWindows && getPeriodEnd(quota, spending.at) > now;
-  const reserved = isCurrent ? Math.max(0, account.leases.queue.reservedCost - shares) : 0;
+  const held = isCurrent
+    ? getAlgorithm(quota).count([], account.leases.queue.getReservedUsage(now), quota, now)
+    : 0;
+  const reserved = Math.max(0, held - shares);
   return splitIntoInstallments(account.usage, spending, usable, reserved);
 }
 

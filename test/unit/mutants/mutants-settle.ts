@@ -80,7 +80,7 @@ export const SETTLE_MUTANTS: readonly Mutant[] = [
         "if (isHeld) {\n    chargeSlots(account, [{ slot, at: getChargeTime(slot, now), cost: held }], now);",
         "if (isHeld && slot) {\n    chargeSlots(account, [{ slot, at: getChargeTime(slot, now), cost: held }], now);",
       ),
-      edit("owner/queue/queue-commands.ts", "if (isHeld && spent <", "if (isHeld && slot && spent <"),
+      edit("owner/queue/queue-commands.ts", "(isHeld && spent <", "(isHeld && slot && spent <"),
       edit("owner/queue/queue-commands.ts", "(cost ?? slot.cost)", "(cost ?? 0)"),
     ],
     caughtBy,

@@ -89,7 +89,7 @@ export interface Account {
   deployed: Rule;
   /** When an edit has last changed the customer's periods. */
   editedAt?: number;
-  /** True from the end of an override or of moved usage until the next call. */
+  /** True from the end of an override until the next call. */
   awaitsCall?: boolean;
   /** True if there has been a deployment since that call. */
   isBehind?: boolean;

@@ -100,9 +100,7 @@ function keepCounter(account: Account, deployed: Rule): void {
   }
 
   account.rule = isCalendar(rule) ? keepLocalTime(rule, { ...deployed, origin: rule.origin }) : deployed;
-  if (rule.origin !== undefined && rule.time_zone !== deployed.time_zone && account.editedAt !== undefined) {
-    account.exception ??= "edit";
-  }
+  account.hasNextAnchor &&= rule.time_zone === deployed.time_zone;
   const next = findPeriod(account.rule, account.window, now);
   if (next.end !== account.period.end && (rule.time_zone !== deployed.time_zone || !isCalendar(rule))) {
     shiftPeriod(account, next);

@@ -97,7 +97,7 @@ function expectNoFault({ kind }: Step, { error }: Observation): Observation {
 
 export class Model {
   /** Set once the manual no longer says exactly who has paid. */
-  exception: Exception | undefined;
+  #exception: Exception | undefined;
   #allowed = 0;
   readonly #program: Program;
   readonly #getRule: (version: Version) => Rule;
@@ -142,7 +142,7 @@ export class Model {
   /** Returns what the step must have returned, and the warnings that must have been sent by the time `until`. */
   follow(step: Step, until: number, seen: Observation): Observation {
     this.#allowed = (step.kind === "forget" ? 0 : this.#allowed) + getAllowedCost(step, seen);
-    if (this.exception !== undefined) {
+    if (this.#exception !== undefined) {
       return expectNoFault(step, seen);
     }
 
@@ -159,8 +159,8 @@ export class Model {
       }),
     );
 
-    this.exception = outcomes.find(({ account }) => account.exception)?.account.exception;
-    if (this.exception !== undefined) {
+    this.#exception = outcomes.find(({ account }) => account.exception)?.account.exception;
+    if (this.#exception !== undefined) {
       return expectNoFault(step, seen);
     }
     const closest = keepClosest(outcomes, seen);
@@ -174,7 +174,7 @@ export class Model {
 
   /** Returns the invoice of the whole program. */
   getInvoice(seen: Observation): Observation {
-    if (this.exception !== undefined) {
+    if (this.#exception !== undefined) {
       return { allowed: this.#allowed };
     }
     const outcomes = this.#candidates.flatMap((account) =>

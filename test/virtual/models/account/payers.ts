@@ -180,8 +180,7 @@ export function rebalance(account: Account): void {
   const isInPeriod = (unit: Unit): boolean =>
     unit.isCleared ? period.start <= unit.period.start : contains(period, unit.at);
   const overage = listUnits(account, "overage").filter(
-    (unit) =>
-      !unit.isFinal && !account.awaitsCall && !isSliding(rule) && now < unit.period.end && isInPeriod(unit),
+    (unit) => !unit.isFinal && !isSliding(rule) && now < unit.period.end && isInPeriod(unit),
   );
   if (overage.length > 0 && countUsableTopUps(account) > 0 && countHeldQuota(account) > 0) {
     account.exception ??= "held top-up";
@@ -228,13 +227,13 @@ export function returnCredits(account: Account, period: Span, job: number): void
 }
 
 /** Rule 5: the plan's quota that a late settlement has freed pays in place of the top-ups. */
-export function returnTopUps(account: Account): void {
+export function returnTopUps(account: Account, job: number): void {
   const spent = listCounted(account).filter(({ payer }) => payer === "top-up");
-  if (spent.some(({ isReturnable }) => !isReturnable)) {
+  const replaced = spent.toReversed().slice(0, getUnspentQuota(account));
+  if (spent.some(({ isReturnable }) => !isReturnable) || replaced.some((unit) => (unit.job ?? job) !== job)) {
     account.exception ??= "expired reservation";
   }
 
-  const replaced = spent.reverse().slice(0, getUnspentQuota(account));
   undo(account, replaced);
   account.units.push(...replaced.map((unit): Unit => ({ ...unit, payer: "plan" })));
 }

@@ -74,7 +74,7 @@ function correctCharge(account: Account, job: Job, cost: number): void {
 
   undo(account, units.splice(cost));
   if (cost < reserved) {
-    returnTopUps(account);
+    returnTopUps(account, job.id);
     returnCredits(account, account.period, job.id);
   }
 }

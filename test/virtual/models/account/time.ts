@@ -5,7 +5,6 @@ import {
   findPeriod,
   getLimit,
   hasPlanUsageOnTop,
-  isPurchased,
   isSliding,
   listCounted,
   listJobs,
@@ -66,8 +65,8 @@ export function changeLimit(
   }
 }
 
-/** Rule 3: a period begins by paying a debt up to the limit, or one unit under a limit of 0. */
-function startPeriod(account: Account): void {
+/** Rule 3: a period begins by paying a debt up to the limit, and under a limit of 0 up to the earlier limit or all of it. */
+function startPeriod(account: Account, choose: Choose): void {
   const { rule, window, now, period } = account;
   if (hasPlanUsageOnTop({ ...account, now: now - 1 })) {
     account.exception ??= "windows";
@@ -87,41 +86,35 @@ function startPeriod(account: Account): void {
   }
 
   if (getLimit(account) === 0) {
-    const debt = listUnits(account, "debt").slice(0, 1);
+    const all = listUnits(account, "debt");
+    const debt = all.length > 1 && choose() ? all : all.slice(0, Math.max(1, all[0]?.limit ?? 0));
     removeUnits(account, debt);
     addUnits(account, debt.length);
   }
 }
 
-/** Rule 3: the quota that time has freed pays overage at the next call. So does a new limit inherit warnings. */
-function mayAwaitCall(account: Account, choose: Choose): void {
-  const isAffected = listUnits(account, "overage").length + account.records.length > 0;
-  account.awaitsCall ||= isAffected && !choose();
-}
-
+/** Call this before each call. The limit that follows an override may inherit its warnings only then. */
 export function catchUp(account: Account): void {
   if (account.awaitsCall) {
     account.awaitsCall = false;
-    rebalance(account);
     inheritRecords(account);
   }
 }
 
 /** The usage from before a shift stops counting, the plan's first. */
-function dropMoved(account: Account, choose: Choose): void {
+function dropMoved(account: Account): void {
   const { moved, now } = account;
   if (moved === undefined || moved.until > now) {
     return;
   }
   account.moved = undefined;
-  mayAwaitCall(account, choose);
 
   const counted = listCounted(account).filter(({ payer }) => payer !== "debt");
   counted.sort((a, b) => Number(b.payer === "plan") - Number(a.payer === "plan"));
   for (const unit of counted.slice(0, moved.amount)) {
     unit.isCleared = true;
   }
-  if (moved.amount > 0 && (counted.some(isPurchased) || account.topUps.length > 0)) {
+  if (moved.amount > 0 && (counted.some(({ payer }) => payer !== "plan") || account.topUps.length > 0)) {
     account.exception ??= "edit";
   }
 }
@@ -150,11 +143,11 @@ export function advance(account: Account, until: number, choose: Choose): void {
   for (let now = findNextEvent(account); now <= until; now = findNextEvent(account)) {
     setClock(account, now);
     if (account.period.end <= now) {
-      startPeriod(account);
+      startPeriod(account, choose);
     }
-    dropMoved(account, choose);
+    dropMoved(account);
     if (account.override !== undefined && account.override.until <= now) {
-      mayAwaitCall(account, choose);
+      account.awaitsCall = account.records.length > 0 && !choose();
       changeLimit(account, { override: undefined });
     }
     const expired = listJobs(account, "open").filter((job) => job.until <= now);

@@ -336,8 +336,9 @@ describe("an idempotency key", () => {
     owner.accounts.executeCommand({ ...command, call: createCall(at(0)) }, at(0));
     owner.getReply({ rule: { ...owner.rule, plan: "pro", limit: 100 }, codeLimit: null });
     expect(owner.accounts.executeCommand({ ...command, call: createCall(at(1)) }, at(1)).reply).toMatchObject(
-      { result: { limit: 105 } },
+      { result: { limit: 15 } },
     );
+    expect(owner.account.policy).toMatchObject({ plan: "pro", limit: 100 });
   });
 
   it("lasts until the end of a period that is longer than its usual lifetime", () => {
