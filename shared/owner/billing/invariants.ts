@@ -1,9 +1,9 @@
 /** What must hold after every step of an account that has a purchase, a debt or overage. */
 import { ALGORITHMS } from "../../algorithms/table.ts";
-import { CLOCK_SKEW_MAX, type EpochMs } from "../../time.ts";
+import { type EpochMs, epochMs } from "../../time.ts";
 import type { Account } from "../account.ts";
-import { getDebt } from "../credits/credits.ts";
-import { getOwnLimit } from "../quota/period-quota.ts";
+import { getOwnLimit, getPeriodEnd } from "../quota/period-quota.ts";
+import { getTopUpExpiry } from "../quota/total-quota.ts";
 import { countClaimedQuota, countFreeQuota, findCounted } from "./overage.ts";
 import { countOwnUsage } from "./payments.ts";
 
@@ -14,9 +14,9 @@ export function findBrokenInvariant(account: Account, now: EpochMs): string | un
   const { credits, topUp, overage = [], policy } = account;
   // An account that has moved away has kept its counter, but not its reservations.
   const hasPeriods = ALGORITHMS[policy.algorithm].hasFixedWindows && account.away === undefined;
-  // If the clock has gone back, the usage of a period that has just begun would pass for a debt.
-  const hasLaterUsage = (account.usage.at(-1)?.at ?? now) > now + CLOCK_SKEW_MAX;
-  const hasDebt = hasPeriods && hasLaterUsage && getDebt(account, now) > 0;
+  // An installment is dated to the start of a period. Other usage is in the future only if the clock has gone back.
+  const lastAt = account.usage.at(-1)?.at ?? now;
+  const hasDebt = hasPeriods && lastAt > now && getPeriodEnd(policy, epochMs(lastAt - 1)) === lastAt;
   if ((credits ?? topUp ?? overage[0]) === undefined && !hasDebt) {
     return undefined;
   }
@@ -24,7 +24,8 @@ export function findBrokenInvariant(account: Account, now: EpochMs): string | un
   const { lots = [], owed = 0, periods = [] } = credits ?? {};
   const { amount = 0, spent = 0 } = topUp ?? {};
   const counted = (hasPeriods && findCounted(account, now)?.amount) || 0;
-  const includesPayers = !hasPeriods || spent + counted <= countOwnUsage(account, now);
+  const unplanned = counted + (getTopUpExpiry(account) > now ? spent : 0);
+  const includesPayers = !hasPeriods || unplanned <= countOwnUsage(account, now);
   const canPay = lots.length > 0 || countClaimedQuota(account, now) < getOwnLimit(account);
   const invariants: [name: string, holds: boolean][] = [
     ["amounts", owed >= 0 && spent >= 0 && [...lots, ...overage].every(isNotNegative)],
