@@ -193,9 +193,7 @@ export class Collector {
   /** Deletes the expired rows that a flush leaves. */
   *deleteExpired(hour: number): Steps<void> {
     // Without further parts there is no sync, which would drop the journal's rows.
-    while (!this.recordPeerProgress({}, hour)) {
-      yield;
-    }
+    yield* this.recordPeerProgress({}, hour);
     yield* deleteExpiredRows(this.#database, (hour - (RETENTION_DAYS + 1) * 24) * HOUR_MS, this.#stepRows);
   }
 
@@ -260,7 +258,7 @@ export class Collector {
    * @param hour the current hour
    */
   getMissingParts(through: AckedSeqs, hour: number): readonly UsagePart[] {
-    this.recordPeerProgress(through, hour);
+    this.#advanceReplication(through, hour);
     const missing: UsagePart[] = [];
     let length = 0;
     for (const { parts } of this.#readUnreplicated()) {
@@ -279,10 +277,17 @@ export class Collector {
 
   /**
    * Records which parts the other collector has. Deletes the journal rows that both collectors have and that
-   * are flushed. Returns false if it has stopped early, after the length of a reply.
+   * are flushed.
    * @param hour the current hour
    */
-  recordPeerProgress(through: AckedSeqs, hour: number): boolean {
+  *recordPeerProgress(through: AckedSeqs, hour: number): Steps<void> {
+    while (!this.#advanceReplication(through, hour)) {
+      yield;
+    }
+  }
+
+  /** One step of that. Returns false if it has stopped early, after the length of a reply. */
+  #advanceReplication(through: AckedSeqs, hour: number): boolean {
     this.#open();
     let length = 0;
     for (const { number, parts } of this.#readUnreplicated()) {

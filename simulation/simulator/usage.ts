@@ -7,6 +7,7 @@ import { Collector } from "../../plugins/usage/collector.ts";
 import { type AckedSeqs, HOUR_MS, toEpochHour, type UsagePart } from "../../plugins/usage/logic/parts.ts";
 import { UsageBuffer } from "../../plugins/usage/logic/usage-buffer.ts";
 import type { UsageResultRow } from "../../plugins/usage/logic/usage-query.ts";
+import { runAtOnce } from "../../plugins/usage/steps.ts";
 import { type EpochMs, epochMs } from "../../shared/time.ts";
 import { drawBelow, type Random } from "../tools/random.ts";
 import { MemoryDatabase } from "./database.ts";
@@ -101,10 +102,14 @@ function play(
       if (!isReliable && (one.cutOff + other.cutOff > 0 || random() < FAULT_RATE)) {
         continue;
       }
-      const parts = other.collector.getMissingParts(one.collector.ackedSeqs, toEpochHour(now));
-      const { ackedSeqs } = other.collector;
-      one.collector.ingest(parts, toEpochHour(now));
-      one.collector.recordPeerProgress(ackedSeqs, toEpochHour(now));
+      // A reply has a maximum length. An unreliable sync is interrupted after the first one.
+      let parts: readonly UsagePart[];
+      do {
+        parts = other.collector.getMissingParts(one.collector.ackedSeqs, toEpochHour(now));
+        const { ackedSeqs } = other.collector;
+        one.collector.ingest(parts, toEpochHour(now));
+        runAtOnce(one.collector.recordPeerProgress(ackedSeqs, toEpochHour(now)));
+      } while (isReliable && parts.length > 0);
     }
   };
 

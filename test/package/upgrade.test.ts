@@ -1,6 +1,10 @@
 /** A project that 0.12.0's `init` has created follows docs/upgrading.md under `wrangler dev`, and then rolls back. */
+import { once } from "node:events";
 import { readFileSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
 import { join } from "node:path";
+import { json } from "node:stream/consumers";
 import { parse } from "jsonc-parser";
 import { describe, expect, inject, it, onTestFinished } from "vitest";
 import { ADMIN_TOKEN, KEY_SECRET, send, TIME_ZONE } from "./admin-api.ts";
@@ -21,6 +25,9 @@ const RULES = {
     window: "month",
     time_zone: TIME_ZONE,
     usage: true,
+    warn_at: 0.8,
+    warn_remaining: 5,
+    key_display: "plain",
     deadline: "10s",
   },
 };
@@ -94,6 +101,23 @@ class Project {
   }
 }
 
+/** Starts a webhook on the loopback interface. Returns its settings, and a function that lists one customer's warnings. */
+async function startWebhook() {
+  const received = new Map<string, { key: string; level: number }>();
+  const server = createServer(async (request, response) => {
+    const warning = (await json(request)) as { id: string; key: string; level: number };
+    received.set(warning.id, warning);
+    response.end();
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  onTestFinished(() => void server.close());
+
+  const WARN_URL = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`;
+  const listLevels = (customer: string): number[] =>
+    [...received.values()].flatMap(({ key, level }) => (key === `key=${customer}` ? level : [])).sort();
+  return { settings: { WARN_URL, WARN_SECRET: btoa(KEY_SECRET) }, listLevels };
+}
+
 const buyCredits = (project: Project) =>
   project.call("topUp", "api", "ann", 50, { ...PRO, carryOver: true, idempotencyKey: "payment" });
 
@@ -117,12 +141,20 @@ async function writeState(project: Project): Promise<unknown> {
   await project.call("limit", "api", "ann", { ...PRO, cost: 120 });
   await expectUsage(project, "ann", 120);
 
+  // This leaves a debt of 15.
+  const { receipt } = await project.call("reserve", "api", "dan", { cost: 1 });
+  await project.call("settle", receipt, 25);
+  await project.call("limit", "api", "kim", { cost: 8 });
+
   return (await project.call("reserve", "api", "bob", { cost: 6, hold: "1h" })).receipt;
 }
 
 async function expectState(project: Project, expected: { credits: number; usage: number }): Promise<void> {
   expect(await project.call("peek", "pages", VISITOR)).toMatchObject({ remaining: 8 });
   expect(await project.call("peek", "api", "joe")).toMatchObject({ limit: 700 });
+
+  expect(await project.call("peek", "api", "dan")).toMatchObject({ used: 25, remaining: 0 });
+  expect(await project.call("limit", "api", "kim")).toMatchObject({ success: true });
 
   expect(await project.visit("/pages", BANNED)).toMatchObject({ status: 429 });
   const retryAfter = (await project.visit("/login", ATTACKER)).headers.get("retry-after");
@@ -142,9 +174,11 @@ describe.skipIf(RELEASED_SOURCE === undefined)("a project of 0.12.0", { timeout:
     const released = await packReleasedPackage();
     const project = new Project(`upgrade-${name}-secret`);
     await project.install(released);
-    await project.init(secrets);
+    const { settings, listLevels } = await startWebhook();
+    await project.init({ ...secrets, ...settings });
     await project.start();
     const receipt = await writeState(project);
+    await expect.poll(() => listLevels("kim"), { timeout: 30_000 }).toEqual([0.8, 5]);
 
     // This check must see 0.12.0. It precedes the installation, after which `wrangler dev` would reload the Worker.
     const currentCli = join(inject("projects"), "node_modules/.bin/onecount");
@@ -167,5 +201,11 @@ describe.skipIf(RELEASED_SOURCE === undefined)("a project of 0.12.0", { timeout:
     await project.start();
     await expectState(project, { credits: 25, usage: 125 });
     expect(await project.call("peek", "api", "bob")).toMatchObject({ remaining: 8 });
+
+    // A purchase pays the debt, and a new warning arrives after any repeated one.
+    expect(await project.call("topUp", "api", "dan", 20, { carryOver: true })).toMatchObject({ credits: 5 });
+    await project.call("limit", "api", "lee", { cost: 8 });
+    await expect.poll(() => listLevels("lee"), { timeout: 30_000 }).toEqual([0.8, 5]);
+    expect(listLevels("kim")).toEqual([0.8, 5]);
   });
 });

@@ -5,7 +5,7 @@ import { addToBook, type Book } from "../../../../plugins/usage/logic/book.ts";
 import { foldIntoOthers } from "../../../../plugins/usage/logic/others.ts";
 import { HOUR_MS, parseUsageParts, type UsagePart } from "../../../../plugins/usage/logic/parts.ts";
 import { UsageBuffer } from "../../../../plugins/usage/logic/usage-buffer.ts";
-import type { UsageResultRow } from "../../../../plugins/usage/logic/usage-query.ts";
+import { ALL_KEYS, type UsageResultRow } from "../../../../plugins/usage/logic/usage-query.ts";
 import { runAtOnce } from "../../../../plugins/usage/steps.ts";
 import { LIMIT_MAX } from "../../../../shared/rules/parsing/rule-schema.ts";
 import { epochMs } from "../../../../shared/time.ts";
@@ -32,7 +32,7 @@ function synchronize([one, other]: readonly [Site, Site], hour: number): void {
     [other.collector, one.collector],
   ] as const) {
     here.ingest(there.getMissingParts(here.ackedSeqs, hour), hour);
-    here.recordPeerProgress(there.ackedSeqs, hour);
+    runAtOnce(here.recordPeerProgress(there.ackedSeqs, hour));
   }
 }
 
@@ -295,7 +295,15 @@ describe("random keys beyond a maximum are counted as others", () => {
         }
       }
       for (const { collector } of sites) {
-        crowd.check(collector.read({ from: FRIDAY, to: FRIDAY + 24, by: "month" }));
+        // More than a million clients do not fit into one report.
+        const query = { from: FRIDAY, to: FRIDAY + 24, by: "month" } as const;
+        const pages: (readonly UsageResultRow[])[] = [];
+        for (let after = ALL_KEYS.after; after !== ALL_KEYS.through;) {
+          const keys = { after, through: collector.findPageEnd(query, after) };
+          pages.push(collector.read({ ...query, large: { kind: "page", keys } }));
+          after = keys.through;
+        }
+        crowd.check(pages.flat());
       }
     },
     3_600_000,
