@@ -2,9 +2,9 @@
 
 /** The limits that `npm run bundle` enforces: about 1 KiB above each size. */
 export const GZIP_KIB_MAX = {
-  init: { minified: 240, default: 296 },
-  separate: { minified: 174.5, default: 213 },
-  dashboard: { minified: 435.5, default: 510 },
-  client: 11,
-  proxy: 315.5,
+  init: { minified: 240, default: 296.3 },
+  separate: { minified: 173.7, default: 212.5 },
+  dashboard: { minified: 435.2, default: 509.8 },
+  client: 10.9,
+  proxy: 316.5,
 } as const;
