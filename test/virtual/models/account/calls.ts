@@ -165,7 +165,8 @@ function request(account: Account, step: CallOf<"limit" | "reserve" | "burst">, 
   // In the result of `limit`, the balance is an estimate.
   const { credits, ...figures } = describe(account);
   const isEstimate =
-    step.kind === "limit" && (!success || account.units.some((unit) => unit.isHeld && isCredit(unit)));
+    step.kind === "limit" &&
+    (isSuspended(account) || account.units.some((unit) => unit.isHeld && isCredit(unit)));
   return {
     success,
     ...figures,

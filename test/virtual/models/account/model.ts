@@ -89,7 +89,7 @@ function getAllowedCost(step: Step, seen: Observation): number {
   }
 }
 
-/** Returns what a result must have whoever has paid: only a purchase can fail, and only with one of its errors. */
+/** Returns the fields that do not depend on the payer. Only a purchase can fail, and only with one of its errors. */
 function expectNoFault({ kind }: Step, { error }: Observation): Observation {
   const isRefused = (kind === "topUp" || kind === "buy") && String(error) in ERRORS;
   return { error: isRefused ? error : undefined, isFallback: undefined };
