@@ -91,6 +91,25 @@ it("a move bills none of a lost lease", async () => {
   expect(await getInvoice()).toMatchObject({ billable: PLAN });
 });
 
+it.each([
+  ["a move", {}, { owners: 8 }],
+  ["a new `usage = true`", { usage: false }, {}],
+])("the first request after %s is on the invoice with its credit", async (_, before, after) => {
+  const { site, getInvoice } = await start(true, before);
+  await site.redeploy({
+    rules: { api: { match: false, limit: PLAN, window: "month", usage: true, ...after } },
+  });
+  await site.advance(MINUTE);
+
+  const isolate = site.startIsolate();
+  await Promise.all([send(site, isolate, 5), send(site, isolate, 5)]);
+  await site.redeploy();
+  await site.advance(HOUR);
+
+  const { prepaid, billable } = await getInvoice();
+  expect([prepaid, billable]).toEqual([10, "usage" in before ? 0 : PLAN]);
+});
+
 it("a top-up keeps its leases", async () => {
   const { site, isolate } = await start(false, {});
   expect(await send(site, isolate, 300)).toBe(300);
