@@ -41,7 +41,7 @@ export class Fallback extends LimitChecker {
 
   /**
    * A bucket can lack more tokens than its capacity. `remaining` stops at 0, but the time to refill shows them all.
-   * They count only up to the cost that was really allowed.
+   * They count only up to the cost that was really allowed. An owner counts a limit of 0 as one of 1.
    */
   #addDebt(isolate: Isolate, key: string, { quota, remaining, resetMs }: GrantReply): void {
     const { algorithm, window } = this.history.shape;
@@ -49,7 +49,8 @@ export class Fallback extends LimitChecker {
       return;
     }
     const allowed = sumCharged(this.history.findLedger(key)?.allowed ?? []);
-    this.#add(isolate, key, Math.min(allowed, (resetMs * quota.limit) / window), resetMs);
+    const missing = (resetMs * Math.max(1, quota.limit)) / window;
+    this.#add(isolate, key, Math.min(allowed, missing), resetMs);
   }
 
   override onAnnouncementReceived(isolate: Isolate, announcement: Announcement): void {
