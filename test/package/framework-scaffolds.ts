@@ -43,8 +43,7 @@ export const NEXT_SCAFFOLD: Scaffold = {
     command: `create-next-app next-login --ts --eslint --app --empty --no-tailwind --no-src-dir --no-agents-md \\
       --no-agent-feedback --use-npm --skip-install --disable-git --yes`,
   },
-  // Next.js 16.5 loads `functions-config-manifest.json` in a way that OpenNext 1.20 does not bundle, so every page fails.
-  packages: `next@16.4.6 @opennextjs/cloudflare@1.20.18 ${WRANGLER}`,
+  packages: `next@16.5.3 @opennextjs/cloudflare@1.21.2 ${WRANGLER}`,
   update: "npx --no-install wrangler types --env-interface CloudflareEnv cloudflare-env.d.ts",
   // `next build` checks the types.
   checks: ["npm run lint -- --max-warnings 0 --ignore-pattern cloudflare-env.d.ts"],
