@@ -23,7 +23,7 @@ export interface DecisionEvent {
   readonly waitedMs?: number;
   /** The name of the rule that rejects the request for longest, else of the rule whose owner was asked, else of the first rule. */
   readonly rule: string;
-  /** The hash of the client's key under that rule, as 32 hex digits. The HTTP API accepts it with `by=hash`. */
+  /** The hash of the client's key under that rule, as 32 hex digits. The HTTP API accepts it with `"by": "hash"`. */
   readonly keyHash: string;
   /** The request's cost under that rule. If the response determines the cost, this is the reserved cost. */
   readonly cost: number;
