@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { type BuildOptions, build, type Plugin } from "esbuild";
 import { getErrorMessage } from "../../cli/terminal/run.ts";
-import { LEASE_SCHEMA, SCHEMA_MIN } from "../../shared/protocol/schema.ts";
+import { LEASE_SCHEMA, PLAN_WINDOWS_SCHEMA, SCHEMA_MIN } from "../../shared/protocol/schema.ts";
 import { buildOnce } from "./build-cache.ts";
 import { ClusterError } from "./error.ts";
 import { emulateProduction, hasProductionRules } from "./production-rules.ts";
@@ -141,7 +141,7 @@ const overrideSchema = (schema: number): Plugin => ({
   setup: ({ onLoad }) =>
     onLoad({ filter: /[/\\]shared[/\\]protocol[/\\]schema\.ts$/ }, () => {
       // The lease schema stays the same: a release writes a new one only once the previous release can read it.
-      const numbers = { SCHEMA: schema, SCHEMA_MIN, LEASE_SCHEMA };
+      const numbers = { SCHEMA: schema, SCHEMA_MIN, LEASE_SCHEMA, PLAN_WINDOWS_SCHEMA };
       const contents = Object.entries(numbers).map(([name, number]) => `export const ${name} = ${number};`);
       return { contents: contents.join("\n") };
     }),

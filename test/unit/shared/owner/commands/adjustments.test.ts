@@ -356,14 +356,24 @@ describe("an idempotency key", () => {
     expect(owner.accounts.sweep([[name, owner.row]], at(IDEMPOTENCY_TTL)).expired).toEqual([name]);
   });
 
-  it.runIf(isFull)("is refused beyond the maximum for its operation, which bounds the row", () => {
+  it.runIf(isFull)("is refused beyond the maximum for its operation", () => {
+    const owner = new TestOwner();
+    for (let index = 0; index < IDEMPOTENCY_KEYS_MAX; index += 1) {
+      owner.result(setCount(1, `${index}`));
+    }
+    expect(owner.command(setCount(1, "one more")).reply).toEqual({ error: "too-many-keys" });
+    expect(owner.result(topUp(5, "payment")).limit).toBe(15);
+  });
+
+  it.runIf(isFull)("of a refund stays out of the row beyond that maximum, which bounds the row", () => {
     const owner = new TestOwner();
     for (let index = 0; index < IDEMPOTENCY_KEYS_MAX; index += 1) {
       owner.result(refund(LIMIT_MAX, `${index}`));
     }
     // A minute later, the row no longer has the ids of the commands, which only their retries need.
     expect(encodeRow(owner.account, at(MINUTE)).byteLength).toBeLessThan(45_000);
-    expect(owner.command(refund(1, "one more")).reply).toEqual({ error: "too-many-keys" });
+    owner.result(refund(1, "one more"));
+    expect(owner.account.idempotency).toHaveLength(IDEMPOTENCY_KEYS_MAX);
     expect(owner.result(refund(LIMIT_MAX, "0")).duplicate).toBe(true);
     expect(owner.result(topUp(5, "payment")).limit).toBe(15);
     owner.result(refund(1, "one more"), IDEMPOTENCY_TTL);
