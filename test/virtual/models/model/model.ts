@@ -43,6 +43,8 @@ export interface Client {
   /** The last count that was set in this period. A key's second counter may still have it after a refund. */
   lastSetCount: number;
   topUp: number;
+  /** The part of the count and the open reservations that top-ups pay for. */
+  topUpSpent: number;
   bannedUntil: number;
   override: { readonly limit: number; readonly until: number } | null;
   reservations: Reservation[];
@@ -89,6 +91,7 @@ export const createClient = (now: number): Client => ({
   count: 0,
   lastSetCount: 0,
   topUp: 0,
+  topUpSpent: 0,
   bannedUntil: 0,
   override: null,
   reservations: [],
@@ -101,6 +104,7 @@ export const getEnd = ({ now }: Client, seconds: Seconds): number =>
 function setCount(client: Client, count: number): void {
   client.count = count;
   client.lastSetCount = count;
+  client.topUpSpent = 0;
   for (const reservation of client.reservations) {
     reservation.charged = 0;
   }
@@ -204,11 +208,28 @@ export class Model {
     return Math.max(bannedUntil, this.#used > 0 ? usageEnd : now);
   }
 
-  #getLimit(time = this.#client.now): number {
-    const { override, topUp } = this.#client;
+  #getOwnLimit(time = this.#client.now): number {
+    const { override } = this.#client;
     const planLimit = (this.#plan === "pro" && this.#rule.proLimit) || this.#rule.limit;
-    const limit = override !== null && override.until > time ? override.limit : planLimit;
-    return limit > 0 && time < this.#periodEnd ? limit + topUp : limit;
+    return override !== null && override.until > time ? override.limit : planLimit;
+  }
+
+  /** Earlier usage above the limit takes nothing from a top-up, so the limit includes it until the top-up is spent. */
+  #getLimit(time = this.#client.now): number {
+    const { topUp, topUpSpent } = this.#client;
+    const limit = this.#getOwnLimit(time);
+    if (limit === 0 || time >= this.#periodEnd) {
+      return limit;
+    }
+    return topUp + (topUpSpent < topUp ? Math.max(limit, this.#used - topUpSpent) : limit);
+  }
+
+  /** Pays for usage that has just been added, with the plan's quota first. A negative cost returns top-ups first. */
+  #pay(cost: number): void {
+    const client = this.#client;
+    const free = Math.max(0, this.#getOwnLimit() - (this.#used - cost - client.topUpSpent));
+    const spent = client.topUpSpent + (cost < 0 ? cost : Math.max(0, cost - free));
+    client.topUpSpent = Math.max(0, Math.min(client.topUp, spent));
   }
 
   /** Returns the first time at which `cost` fits beside `used`, regardless of a ban. */
@@ -278,6 +299,8 @@ export class Model {
         resets: retryAt === undefined ? [...resets, this.#periodEnd, FOREVER] : [retryAt],
       };
     }
+    // A result has the limit under which its request was decided.
+    const limit = this.#getLimit();
     if (operation.kind === "reserve") {
       client.reservations.push({
         id: operation.id,
@@ -286,12 +309,14 @@ export class Model {
         isExpired: false,
         charged: 0,
       });
+      this.#pay(cost);
     }
     if (operation.kind !== "limit") {
-      return this.#allow();
+      return { ...this.#allow(), limit };
     }
     client.count += cost;
-    const decision = this.#allow();
+    this.#pay(cost);
+    const decision = { ...this.#allow(), limit };
     // The response releases the slot.
     if (this.#rule.kind === "concurrent") {
       client.count -= cost;
@@ -309,9 +334,11 @@ export class Model {
     if (isExpired && (cost === undefined || this.#rule.kind === "concurrent")) {
       return false;
     }
+    const used = this.#used;
     client.reservations = client.reservations.filter((other) => other !== reservation);
     const actual = this.#rule.kind === "concurrent" ? 0 : (cost ?? reservation.cost);
     client.count += isExpired ? Math.max(actual - reservation.cost, -reservation.charged) : actual;
+    this.#pay(this.#used - used);
     return true;
   }
 
@@ -333,8 +360,11 @@ export class Model {
       client.topUp += amount;
     } else if (kind === "setCount") {
       setCount(client, amount);
+      this.#pay(this.#used);
     } else {
-      client.count = Math.max(0, client.count - amount);
+      const refunded = Math.min(client.count, amount);
+      client.count -= refunded;
+      this.#pay(-refunded);
     }
     return { decision: this.#allow(), duplicate, isIneffective };
   }
