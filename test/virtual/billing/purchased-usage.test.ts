@@ -92,7 +92,7 @@ it("a move bills none of a lost lease", async () => {
 });
 
 it.each([
-  ["a move", {}, { owners: 8 }],
+  ["a move", {}, { owners: 8 } as const],
   ["a new `usage = true`", { usage: false }, {}],
 ])("the first request after %s is on the invoice with its credit", async (_, before, after) => {
   const { site, getInvoice } = await start(true, before);
