@@ -16,9 +16,10 @@ import { createProject, onecount } from "../package/tools.ts";
 
 /** docs/guides/other-setups.md names these versions. All but Wrangler are dependencies of the template of `cf init`. */
 const TOOLS = {
-  cf: "1.6.0",
+  // The template of 1.6.0 has a compatibility date that the latest Vitest plugin cannot run, so its own test fails.
+  cf: "1.2.0",
   "@cloudflare/oxlint-config": "0.3.0",
-  "@cloudflare/vite-plugin": "2.4.0",
+  "@cloudflare/vite-plugin": "2.2.3",
   "@cloudflare/vitest-plugin": "1.11.3",
   vite: "npm:@voidzero-dev/vite-plus-core@8.4.2000",
   "vite-plus": "1.10.0",
