@@ -43,8 +43,6 @@ export interface Client {
   /** The last count that was set in this period. A key's second counter may still have it after a refund. */
   lastSetCount: number;
   topUp: number;
-  /** The part of the count and the open reservations that top-ups pay for. */
-  topUpSpent: number;
   bannedUntil: number;
   override: { readonly limit: number; readonly until: number } | null;
   reservations: Reservation[];
@@ -91,7 +89,6 @@ export const createClient = (now: number): Client => ({
   count: 0,
   lastSetCount: 0,
   topUp: 0,
-  topUpSpent: 0,
   bannedUntil: 0,
   override: null,
   reservations: [],
@@ -104,7 +101,6 @@ export const getEnd = ({ now }: Client, seconds: Seconds): number =>
 function setCount(client: Client, count: number): void {
   client.count = count;
   client.lastSetCount = count;
-  client.topUpSpent = 0;
   for (const reservation of client.reservations) {
     reservation.charged = 0;
   }
@@ -208,28 +204,11 @@ export class Model {
     return Math.max(bannedUntil, this.#used > 0 ? usageEnd : now);
   }
 
-  #getOwnLimit(time = this.#client.now): number {
-    const { override } = this.#client;
-    const planLimit = (this.#plan === "pro" && this.#rule.proLimit) || this.#rule.limit;
-    return override !== null && override.until > time ? override.limit : planLimit;
-  }
-
-  /** Earlier usage above the limit takes nothing from a top-up, so the limit includes it until the top-up is spent. */
   #getLimit(time = this.#client.now): number {
-    const { topUp, topUpSpent } = this.#client;
-    const limit = this.#getOwnLimit(time);
-    if (limit === 0 || time >= this.#periodEnd) {
-      return limit;
-    }
-    return topUp + (topUpSpent < topUp ? Math.max(limit, this.#used - topUpSpent) : limit);
-  }
-
-  /** Pays for usage that has just been added, with the plan's quota first. A negative cost returns top-ups first. */
-  #pay(cost: number): void {
-    const client = this.#client;
-    const free = Math.max(0, this.#getOwnLimit() - (this.#used - cost - client.topUpSpent));
-    const spent = client.topUpSpent + (cost < 0 ? cost : Math.max(0, cost - free));
-    client.topUpSpent = Math.max(0, Math.min(client.topUp, spent));
+    const { override, topUp } = this.#client;
+    const planLimit = (this.#plan === "pro" && this.#rule.proLimit) || this.#rule.limit;
+    const limit = override !== null && override.until > time ? override.limit : planLimit;
+    return limit > 0 && time < this.#periodEnd ? limit + topUp : limit;
   }
 
   /** Returns the first time at which `cost` fits beside `used`, regardless of a ban. */
@@ -299,8 +278,6 @@ export class Model {
         resets: retryAt === undefined ? [...resets, this.#periodEnd, FOREVER] : [retryAt],
       };
     }
-    // A result has the limit under which its request was decided.
-    const limit = this.#getLimit();
     if (operation.kind === "reserve") {
       client.reservations.push({
         id: operation.id,
@@ -309,14 +286,12 @@ export class Model {
         isExpired: false,
         charged: 0,
       });
-      this.#pay(cost);
     }
     if (operation.kind !== "limit") {
-      return { ...this.#allow(), limit };
+      return this.#allow();
     }
     client.count += cost;
-    this.#pay(cost);
-    const decision = { ...this.#allow(), limit };
+    const decision = this.#allow();
     // The response releases the slot.
     if (this.#rule.kind === "concurrent") {
       client.count -= cost;
@@ -334,11 +309,9 @@ export class Model {
     if (isExpired && (cost === undefined || this.#rule.kind === "concurrent")) {
       return false;
     }
-    const used = this.#used;
     client.reservations = client.reservations.filter((other) => other !== reservation);
     const actual = this.#rule.kind === "concurrent" ? 0 : (cost ?? reservation.cost);
     client.count += isExpired ? Math.max(actual - reservation.cost, -reservation.charged) : actual;
-    this.#pay(this.#used - used);
     return true;
   }
 
@@ -360,11 +333,8 @@ export class Model {
       client.topUp += amount;
     } else if (kind === "setCount") {
       setCount(client, amount);
-      this.#pay(this.#used);
     } else {
-      const refunded = Math.min(client.count, amount);
-      client.count -= refunded;
-      this.#pay(-refunded);
+      client.count = Math.max(0, client.count - amount);
     }
     return { decision: this.#allow(), duplicate, isIneffective };
   }
